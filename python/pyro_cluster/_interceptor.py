@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from types import TracebackType
 from typing import Any, TypeAlias
 
-from ._codec._packed import SCALARS
+from ._codec._packed import SCALARS_AND_BYTES
 
 
 @dataclass(frozen=True, slots=True)
@@ -126,7 +126,7 @@ def run_intercepted(interceptors: Sequence[Interceptor], invocation: Invocation,
     interception = Interception(interceptors, invocation)
     try:
         result = call()
-        is_iterator = type(result) not in SCALARS and isinstance(result, Iterator)
+        is_iterator = type(result) not in SCALARS_AND_BYTES and isinstance(result, Iterator)
     except BaseException:
         interception.__exit__(*sys.exc_info())
         raise

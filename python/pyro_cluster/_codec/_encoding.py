@@ -21,14 +21,13 @@ from . import _annotations, _msgpack, _packed, _serpent, _values
 from ._notes import Notes, take_annotations
 from ._packed import Packed
 from ._subclasses import writer_for
-from ._values import JSON, MSGPACK, SERPENT, Serializer
+from ._values import JSON, MSGPACK, SERPENT, UNREADABLE_RESULT, Serializer
 
 _CALL, _RESULT = b"\x94", b"\x91"  # msgpack's arrays of four and of one
 # These marks are serpent comments. If they were annotations, a stock proxy in a member of an earlier release would
 # forward them with its own calls.
 _WANTS_PACKED, _IN_ANNOTATION = b"\n#pack?", b"\n#pack!"
 _PLACEHOLDER = "the arguments are in the annotation PCPK"
-_UNREADABLE = "the call ran, but its result cannot be read"
 # The size limit of a packed call through a node. serpent needs up to six times as many bytes, so the call's serpent
 # form also fits into the 400 KiB that nodes before 0.5 accept.
 _MAX_RELAYED = 64 << 10
@@ -101,14 +100,14 @@ class ClientCodec:
     def load_result(self, reply: Any, typed: bool) -> Any:
         if self._id != SERPENT or reply.data[:1] != _RESULT:
             offsets = reply.annotations.get(_annotations.UTC_OFFSETS, b"")
-            return _values.load(self._serializer, bytes(reply.data), _UNREADABLE, typed, offsets)
+            return _values.load(self._serializer, bytes(reply.data), UNREADABLE_RESULT, typed, offsets)
         self._member_packs = self._relayed
         if typed and (fingerprint := reply.annotations.pop(_annotations.FINGERPRINTS, None)):
             return Packed(reply.data[1:], bytes(fingerprint))
         try:
             return _packed.unpack(reply.data)[0]
         except Exception as error:
-            raise errors.SerializeError(f"{_UNREADABLE}: {error}") from error
+            raise errors.SerializeError(f"{UNREADABLE_RESULT}: {error}") from error
 
     def check_unpacked(self, error: BaseException) -> None:
         """Raise NotUnpacked if a remote exception is about the placeholder, and not from the method."""

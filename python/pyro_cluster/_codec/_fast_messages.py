@@ -148,7 +148,7 @@ def _read_annotations(rest: bytes) -> tuple[bytes, bool]:
 
 def write_reply(sequence: int, correlation: bytes, result: object) -> bytes | None:
     """Return the reply for a result that is a scalar, or Packed."""
-    if type(result) not in _packed.SCALARS:
+    if type(result) not in _packed.SCALARS_AND_BYTES:
         return _write_typed_reply(sequence, correlation, result) if type(result) is _packed.Packed else None
     try:
         payload = _packed.pack_simple((result,))

@@ -20,13 +20,12 @@ from ._shapes._leaves import Leaf, is_duration
 from ._shapes._markers import Marked
 from ._shapes._one_pass import OnePass
 from ._shapes._paths import WindowsPaths
+from ._shapes._plain import SCALARS
 from ._shapes._records import Record
 from ._shapes._resolve import shape_of
-from ._shapes._shape import MAX_FAULTS, Mismatch, Reading, Shape, Writing, unwrapped
+from ._shapes._shape import MAX_FAULTS, Mismatch, Reading, Role, Shape, Writing, unwrapped
 from ._shapes._unions import leaves_of_union
 from ._values import JSON, SERPENT
-
-SCALARS = _plain.SCALARS
 
 
 class Hint:
@@ -62,12 +61,11 @@ class Hint:
         """Return a value as a part of a packed message, if that can be done in one pass."""
         return self._one_pass.pack(value, is_result) if self._one_pass else None
 
-    def dump(
-        self, value: object, serializer_id: int, is_result: bool = False, is_argument: bool = False, subject: str = ""
-    ) -> Any:
-        """Return the plain data of a result, of an argument, or else of an event. ``subject`` begins its warnings."""
+    def dump(self, value: object, serializer_id: int, role: Role = Role.EVENT, subject: str = "") -> Any:
+        """Return the plain data of a value. ``subject`` begins its warnings."""
         if type(value) in SCALARS and self.sends_scalars_as_they_are:
             return value
+        is_result = role is Role.RESULT
         paths = WindowsPaths() if self._shape.has_paths else None
         try:
             data = self._one_pass.dump(value, is_result, _pydantic.DUMPER) if self._one_pass else None
@@ -76,9 +74,7 @@ class Hint:
             data = self._for_serializer(data, serializer_id)
             reads_back = self._read_back is not None and self._read_back.wants_next()
             if reads_back or self._may_arrive_as_another_class(data, serializer_id):
-                reading = Reading(
-                    is_argument=is_argument, is_result=is_result, coerce=_pydantic.converted, is_trial=True
-                )
+                reading = Reading(role=role, coerce=_pydantic.converted, is_trial=True)
                 self._validate_on_trial(value, data, serializer_id, reading, subject + self._name if reads_back else "")
             if paths:  # The trial comes first, since it would take the slashes for a change of the value.
                 data = paths.with_slashes(self._shape, data)
@@ -92,7 +88,10 @@ class Hint:
         # A validator may expect the text of a Decimal, which it has always got.
         converts_numbers = is_result and not self._shape.has_code
         writing = Writing(
-            _pydantic.DUMPER, for_json=serializer_id == JSON, cuts=is_result, converts_numbers=converts_numbers
+            _pydantic.DUMPER,
+            for_json=serializer_id == JSON,
+            drops_unhinted_fields=is_result,
+            converts_numbers=converts_numbers,
         )
         token = _plain.FOR_HTTP.set(self._for_http)
         try:
@@ -122,27 +121,20 @@ class Hint:
         Raise Mismatch if the value of a union arrives as another class of record, or loses data. If ``subject`` is not
         empty, also warn of values that change or fail to load.
         """
-        unset = self.unset_fields(value) if reading.is_argument else None
+        unset = self.unset_fields(value) if reading.role is Role.ARGUMENT else None
         try:
             # Load a copy, since a validator may change its input.
             data = _values.load_plain(JSON, json.dumps(data).encode()) if serializer_id == JSON else restore_bytes(data)
             arrived = self._load(data, reading, unset)
         except Exception as error:  # noqa: BLE001 - the receiver says what is wrong, and a validator may work only there
-            if subject and (reading.is_result or self._shape.holds(value)):
+            if subject and (reading.role is Role.RESULT or self._shape.holds(value)):
                 warn_of_failure(subject, error)
             return
         _pydantic.check_arrival(self._shape, value, arrived)
         if subject:
-            warn_of_changes(subject, _pydantic.changed_paths(self._shape, value, arrived, reading.is_result))
+            warn_of_changes(subject, _pydantic.changed_paths(self._shape, value, arrived, reading.role is Role.RESULT))
 
-    def load(
-        self,
-        data: object,
-        notes: Notes | None = None,
-        is_argument: bool = True,
-        unset: Any = None,
-        is_result: bool = False,
-    ) -> Any:
+    def load(self, data: object, notes: Notes | None = None, role: Role = Role.ARGUMENT, unset: Any = None) -> Any:
         """Convert received data to the hinted type. ``unset`` is the sender's result of unset_fields()."""
         if type(data) is self.scalar:
             return data
@@ -151,7 +143,7 @@ class Hint:
             if value is not msgspec.NODEFAULT:
                 return value
             data = expand(data)
-        reading = Reading(notes or Notes(), is_argument, is_result, _pydantic.converted)
+        reading = Reading(notes or Notes(), role, _pydantic.converted)
         try:
             if reading.notes.has_digits:
                 data = _http.with_digits(self._shape, data, reading.notes)
@@ -169,11 +161,11 @@ class Hint:
             _pydantic.mark_unset(self._shape, value, rest)
         return value
 
-    def read(self, received: object, context: str, is_result: bool = False) -> Any:
+    def read(self, received: object, context: str, role: Role = Role.EVENT) -> Any:
         """Like load, for a result or an event."""
         data, notes = received if type(received) is Noted else (received, None)
         try:
-            return self.load(data, notes, is_argument=False, is_result=is_result)
+            return self.load(data, notes, role)
         except Exception as error:  # This includes the errors of __post_init__.
             raise SerializeError(f"{context}: {error}") from error
 

@@ -33,12 +33,12 @@ _CONVERSIONS: dict[type, Callable[[Any], object]] = {
     datetime.timedelta: datetime.timedelta.total_seconds,
 }
 _KEYS = frozenset({str, int, bool})
-SCALARS = _KEYS | {float, bytes, bytearray, type(None)}
+SCALARS_AND_BYTES = _KEYS | {float, bytes, bytearray, type(None)}
 _CONTAINERS = frozenset({dict, list, tuple, set, frozenset})
-_BUILTIN = SCALARS | _CONTAINERS
-_SIMPLE = SCALARS | {dict, list}
+_BUILTIN = SCALARS_AND_BYTES | _CONTAINERS
+_SIMPLE = SCALARS_AND_BYTES | {dict, list}
 
-are_scalars = SCALARS.issuperset
+are_scalars = SCALARS_AND_BYTES.issuperset
 pack_simple: Callable[[object], bytes] = msgspec.msgpack.Encoder().encode
 _split_call = msgspec.msgpack.Decoder(tuple[str, str, list[msgspec.Raw], dict[str, msgspec.Raw]]).decode
 

@@ -15,8 +15,9 @@ from inspect import Parameter
 from typing import Any
 
 from .._errors import InvalidArgument
-from ._hints import SCALARS, Hint
+from ._hints import Hint
 from ._plain_defaults import SignatureWithMarkers
+from ._shapes._plain import SCALARS
 
 ANY = Hint(Any, "argument")
 

@@ -12,6 +12,7 @@ from typing import Any
 
 from .._errors import PyroError, ValueChangedWarning
 from ._hints import Hint
+from ._shapes._shape import Role
 from ._values import SERPENT
 
 _ITERATORS = (abc.Iterator, abc.Iterable, abc.Generator, abc.AsyncIterator, abc.AsyncIterable, abc.AsyncGenerator)
@@ -78,7 +79,7 @@ class Result:
 
     def _dump(self, hint: Hint, value: object, serializer_id: int) -> Any:
         try:
-            return hint.dump(value, serializer_id, is_result=True, subject=f"{self._member}() ")
+            return hint.dump(value, serializer_id, Role.RESULT, subject=f"{self._member}() ")
         except ValueChangedWarning:
             raise
         except TypeError as error:  # The caller would take a TypeError for a wrong argument.

@@ -14,7 +14,6 @@ from Pyro5.callcontext import current_context
 from .._errors import InvalidArgument
 from . import _annotations, _pydantic
 from ._arguments import Arguments, encode_unset, split
-from ._hints import SCALARS
 from ._notes import Notes
 from ._parameters import (
     Parameters,
@@ -26,9 +25,10 @@ from ._parameters import (
 from ._results import Result
 from ._shapes._generics import bindings_by_base, substitute, type_parameters
 from ._shapes._markers import is_marker
-from ._values import SERPENT
+from ._shapes._plain import SCALARS
+from ._shapes._shape import Role
+from ._values import SERPENT, UNREADABLE_RESULT
 
-_UNREADABLE = "the call ran, but its result cannot be read"
 _PASS_BY_KEYWORD = " (if a decorator supplies that parameter, pass the arguments by keyword)"
 _PROPERTY = Parameter("property", Parameter.POSITIONAL_ONLY)  # A property's name is sent as the first argument.
 
@@ -77,7 +77,7 @@ class Signature:
         dumped, unset = [], {}
         for place, (value, hint) in enumerate(zip((*args, *kwargs.values()), hints, strict=True)):
             packed = may_pack and hint.pack(value)
-            dumped.append(packed or hint.dump(value, serializer_id, is_argument=True, subject=self._subject))
+            dumped.append(packed or hint.dump(value, serializer_id, Role.ARGUMENT, subject=self._subject))
             if found := hint.unset_fields(value):
                 unset[place] = found
         if unset:
@@ -86,10 +86,10 @@ class Signature:
 
     def load_result(self, data: object) -> Any:
         hint = self._result.whole
-        return data if type(data) is hint.scalar else hint.read(data, _UNREADABLE, is_result=True)
+        return data if type(data) is hint.scalar else hint.read(data, UNREADABLE_RESULT, Role.RESULT)
 
     def load_item(self, data: object) -> Any:
-        return self._result.item.read(data, _UNREADABLE, is_result=True)
+        return self._result.item.read(data, UNREADABLE_RESULT, Role.RESULT)
 
     def serve(self, obj: object, args: Sequence[Any], kwargs: Mapping[str, Any], notes: Notes | None) -> Any:
         """Run the member with converted arguments. Return its result in the form of ``Result.dump``."""

@@ -16,6 +16,8 @@ Serializer = Any  # Pyro5 has no type annotations
 
 SERPENT, MARSHAL, JSON, MSGPACK = 1, 2, 3, 4
 
+UNREADABLE_RESULT = "the call ran, but its result cannot be read"
+
 _UNKNOWN_CLASS = ("unsupported serialized class: ", "refused to deserialize types with double underscores")
 
 

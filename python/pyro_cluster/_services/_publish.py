@@ -18,6 +18,7 @@ from .._client._slots import Slots
 from .._codec import _serpent, _values
 from .._codec._event_wire import EVENT_SERVICE, SERIALIZER, Refusal, sized, uvarint
 from .._codec._hints import Hint
+from .._codec._shapes._shape import Role
 from .._errors import NoRoom, NotExecuted, OutcomeUnknown
 from .._io._process import PerProcess, notice_fork
 from .._io._runtime import check_seconds, log, time_left
@@ -56,7 +57,7 @@ def encode_event(topic: str, data: object, id: str, key: str, hint: object) -> t
         if expected.is_foreign(data):
             raise TypeError(f"data is a {type(data).__qualname__}: want {hint!r}")
         data = expected.dump(data, serializer.serializer_id)
-        expected.load(_serpent.restore_bytes(data), is_argument=False)  # a subscriber could not tell the publisher
+        expected.load(_serpent.restore_bytes(data), role=Role.EVENT)  # a subscriber could not tell the publisher
     return bytes([serializer.serializer_id]), _values.dump_event(serializer, data)
 
 

@@ -12,6 +12,7 @@ import pytest
 from Pyro5.serializers import serializers
 from pyro_cluster._codec import _msgpack, _remote_exceptions, _values
 from pyro_cluster._codec._hints import Hint
+from pyro_cluster._codec._shapes._shape import Role
 
 RUN = PureWindowsPath("runs/7")
 PORTABLE, NATIVE = "runs/7", "runs\\7"
@@ -73,8 +74,8 @@ def test_only_a_hinted_relative_path_gets_slashes(hint, value, want):
     hinted = Hint(hint, "value")
     assert hinted.pack(value) is None  # msgspec's one pass would not spell the path
     for serializer in _values.JSON, _values.MSGPACK:
-        assert hinted.dump(value, serializer, is_argument=True) == want
-        assert hinted.dump(value, serializer, is_result=True) == want
+        assert hinted.dump(value, serializer, Role.ARGUMENT) == want
+        assert hinted.dump(value, serializer, Role.RESULT) == want
 
 
 def test_an_untyped_path_keeps_its_backslashes():
@@ -107,7 +108,7 @@ def test_a_default_path_is_not_validated(text):
     class Settings(pydantic.BaseModel):
         file: pydantic.FilePath = RUN
 
-    assert Hint(Settings, "result").read({"file": text}, "call", is_result=True).model_fields_set == set()
+    assert Hint(Settings, "result").read({"file": text}, "call", Role.RESULT).model_fields_set == set()
 
 
 DAY = datetime.date(2024, 1, 2)

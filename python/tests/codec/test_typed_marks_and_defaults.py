@@ -11,12 +11,13 @@ import msgspec
 import pytest
 from pydantic import BaseModel, Field, field_validator, model_validator
 from pyro_cluster._codec._hints import Hint
+from pyro_cluster._codec._shapes._shape import Role
 from pyro_cluster._codec._values import SERPENT
 
 
 def arrived(hint, value):
     converter = Hint(hint, "value")
-    return converter.load(converter.dump(value, SERPENT, is_argument=True), unset=converter.unset_fields(value))
+    return converter.load(converter.dump(value, SERPENT, Role.ARGUMENT), unset=converter.unset_fields(value))
 
 
 def record_with(hint):

@@ -28,6 +28,7 @@ import typed_service
 from pydantic import AfterValidator, BaseModel, Field, PlainSerializer, SecretStr, create_model
 from Pyro5.callcontext import current_context
 from pyro_cluster._codec._hints import Hint
+from pyro_cluster._codec._shapes._shape import Role
 from pyro_cluster._codec._values import SERPENT
 from typed_service import TIMEOUT
 
@@ -70,10 +71,12 @@ class Report:
 def test_the_numbers_of_a_database_need_no_pydantic(monkeypatch):
     monkeypatch.setitem(sys.modules, "pydantic", None)
     hint = Hint(list[Report], "result")
-    data = hint.dump([Report(Decimal("1.5"), Decimal(3), 1)], SERPENT, is_result=True)
+    data = hint.dump([Report(Decimal("1.5"), Decimal(3), 1)], SERPENT, Role.RESULT)
     assert data == [{"average": 1.5, "total": 3, "exists": 1}]
-    assert repr(hint.read(data, "", is_result=True)) == repr([Report(1.5, 3, True)])
-    pytest.raises(TypeError, hint.dump, [Report(1, Decimal("0.5"), 1)], SERPENT, True).match("total: .* got `Decimal`")
+    assert repr(hint.read(data, "", Role.RESULT)) == repr([Report(1.5, 3, True)])
+    pytest.raises(TypeError, hint.dump, [Report(1, Decimal("0.5"), 1)], SERPENT, Role.RESULT).match(
+        "total: .* got `Decimal`"
+    )
 
 
 @pytest.mark.parametrize(("hint", "value"), [(int, "5"), (bool, 1), (float, Decimal(1))])

@@ -10,7 +10,7 @@ from collections import abc
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from .._shapes._columns import are_usual
+from .._shapes._columns import have_exact_keys
 from .._shapes._containers import Entries, Items, is_sequence
 from .._shapes._plain import SCALARS, is_record_class
 from .._shapes._records import MISSING, Field, Record
@@ -30,14 +30,14 @@ def may_arrive_as_another_class(shape: Shape, data: object) -> bool:
             isinstance(part, Entries) and part.key.needs_trial_validation
         )
 
-    return not are_usual(shape, (data,), may_merge_items)
+    return not have_exact_keys(shape, (data,), may_merge_items)
 
 
 def check_arrival(shape: Shape, sent: Any, arrived: Any) -> None:
     """Raise Mismatch if a value of a union has arrived as another class of record, or has lost data."""
     if not shape.needs_trial_validation:
         return
-    if isinstance(shape, Union) and shape.has_lookalikes:
+    if isinstance(shape, Union) and shape.is_ambiguous:
         alternative = shape.alternative_of(sent)
         has_vanished = arrived is None and sent is not None
         if has_vanished or (alternative is not None and alternative is not shape.alternative_of(arrived)):

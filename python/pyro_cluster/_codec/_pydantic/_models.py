@@ -17,10 +17,10 @@ from .._shapes._shape import MAX_FAULTS, Convert, Fits, Mismatch, Part, Reading,
 from ._cutting import copied, fields_as_dict, is_flat, unhinted_names, without_keys
 from ._defaults import Conversion
 from ._instances import is_root_model, load_expired_rows
-from ._own_dumps import dumps_as_a_whole, has_serializer, masked_names, overrides_dump
+from ._own_dumps import dumps_as_a_whole, is_pydantic_class, masked_names, overrides_dump
 from ._serializing import DUMPER, serialize, serialized
 
-_SERIALIZED = Writing(DUMPER, cuts=True, is_serialized=True)
+_SERIALIZED = Writing(DUMPER, drops_unhinted_fields=True, is_serialized=True)
 _STABLE_FACTORIES = (list, dict, set, frozenset, tuple, str, bytes, int, float, bool)
 
 
@@ -189,14 +189,14 @@ class Model(Record):
                 return serialized(self.cls, value, self._serializer, may_mask=self._has_type_arguments)
             return self._dump_other_model(value, writing)
         if is_dict(value):
-            if writing.cuts and not writing.is_serialized and self._needs_conversion(value):
+            if writing.drops_unhinted_fields and not writing.is_serialized and self._needs_conversion(value):
                 return self._dump_converted(value, writing)
             return Shape.dump(self, value, writing) if self.has_own_form else self._dump_dict(value, writing)
-        if not (writing.cuts and may_have_fields(value)):
-            return self._dump_misfit(value, writing)
+        if not (writing.drops_unhinted_fields and may_have_fields(value)):
+            return self._dump_other_type(value, writing)
 
         # It is an object of another class.
-        if has_serializer(type(value)) and (self.keeps_extra_fields or dumps_as_a_whole(type(value))):
+        if is_pydantic_class(type(value)) and (self.keeps_extra_fields or dumps_as_a_whole(type(value))):
             return self._dump_other_model(value, writing)
         if self._needs_conversion(value):
             dump = self._dump_converted if self._can_convert(value) else self._dump_other_model
@@ -293,7 +293,7 @@ class Model(Record):
     def _can_convert(self, value: Any) -> bool:
         """Report whether a conversion would keep what a model of another class masks, and not serialize it twice."""
         cls: Any = type(value)
-        masked = masked_names(cls) if has_serializer(cls) else frozenset()
+        masked = masked_names(cls) if is_pydantic_class(cls) else frozenset()
         fields = [field for key, field in self.by_key.items() if key in masked]
         is_read_by_attributes = fields_as_dict(value) is None
         has_serializers = self.has_own_form or any(field.shape.has_serializers for field in fields)
@@ -320,7 +320,9 @@ class Model(Record):
             item = getattr(value, field.name, MISSING)
             is_hidden = field.name in stored and item is not None and (dumps_itself or field.name in masked_names(cls))
             if item is not MISSING and not is_hidden:
-                attributes[field.key] = self._dump_field(field, item, dataclasses.replace(writing, cuts=True))
+                attributes[field.key] = self._dump_field(
+                    field, item, dataclasses.replace(writing, drops_unhinted_fields=True)
+                )
         data = self._cut_dict(own_dump, _SERIALIZED) | attributes
         for field in self.fields:
             if field.may_pass_records_on and field.key in data:
@@ -361,7 +363,7 @@ def _is_made_by_pydantic(shape: Shape) -> bool:
 def _has_masking_model(shape: Shape, value: object) -> bool:
     """Report whether a value has a model of another class than its hint, which may hide or mask a hinted field."""
     cls: Any = type(value)
-    if isinstance(shape, Record) and has_serializer(cls) and not shape.holds(value):
+    if isinstance(shape, Record) and is_pydantic_class(cls) and not shape.holds(value):
         may_mask = dumps_as_a_whole(cls) or not masked_names(cls).isdisjoint(shape.by_key)
         if may_mask:
             return True

@@ -20,7 +20,7 @@ KEEP_THE_FORM = frozenset({"AfterValidator", "BeforeValidator", "WrapValidator",
 _DUMP_BY_CLASS = frozenset({"InstanceOf", "SerializeAsAny", "SkipValidation"})
 
 
-def has_serializer(cls: Any) -> bool:
+def is_pydantic_class(cls: Any) -> bool:
     """Report whether a class is a pydantic model or a pydantic dataclass."""
     return hasattr(cls, "__pydantic_serializer__")
 
@@ -66,7 +66,7 @@ def _may_mask(part: Any) -> bool:
 
 
 def _has_own_schema(part: Any) -> bool:
-    if get_origin(part) is not None or has_serializer(part) or isinstance(part, enum.EnumMeta):
+    if get_origin(part) is not None or is_pydantic_class(part) or isinstance(part, enum.EnumMeta):
         return False
     return hasattr(part, "__get_pydantic_core_schema__") and type(part).__name__ not in KEEP_THE_FORM | _DUMP_BY_CLASS
 
@@ -86,7 +86,7 @@ def _parts(pending: list[Any]) -> Iterator[Any]:
         yield part
         origin = get_origin(part) or part
         pending += get_args(part)
-        if origin is Annotated or has_serializer(origin) or any(origin is each for each in opened):
+        if origin is Annotated or is_pydantic_class(origin) or any(origin is each for each in opened):
             continue
         opened.append(origin)
         if origin is not part:

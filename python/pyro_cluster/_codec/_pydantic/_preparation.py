@@ -13,13 +13,13 @@ from collections import abc
 from collections.abc import Iterator
 from typing import Any
 
-from .._shapes._columns import are_usual
+from .._shapes._columns import have_exact_keys
 from .._shapes._containers import ARRAYS, Entries, Items, Row
 from .._shapes._leaves import Choice, Leaf, is_leaf_of
 from .._shapes._plain import SCALARS, serpent_form
 from .._shapes._record_kinds import Dataclass, Struct
 from .._shapes._records import Field, Record, empty_for_nil
-from .._shapes._shape import Instance, Mismatch, Reading, Shape, Step, Wrapper, Writing, unwrapped
+from .._shapes._shape import Instance, Mismatch, Reading, Role, Shape, Step, Wrapper, Writing, unwrapped
 from .._shapes._unions import Union, leaves_of_union, narrowed
 from ._fields import reads_whole_input
 from ._models import Model, ModelField, Root
@@ -40,7 +40,7 @@ class Preparation:
         self._is_in_strict_model = False
         self._is_below_validator = False
         self._must_settle = False
-        # Maps the id() of a model's data to the model, and to the fields whose values settle() must restore.
+        # Maps the id() of a model's data to the model, and to the fields whose values restore_unset_fields() must restore.
         self._restored: dict[int, tuple[Model, list[ModelField]]] = {}
 
     @property
@@ -119,7 +119,9 @@ class Preparation:
         """Report whether pydantic would refuse the plain data of a record, or lose a part of it."""
         if isinstance(shape, Wrapper):
             return shape.is_table
-        if isinstance(shape, Items):  # settle() could neither find the models in a set, nor change them there
+        if isinstance(
+            shape, Items
+        ):  # restore_unset_fields() could neither find the models in a set, nor change them there
             is_set_of_models = shape.make in (set, frozenset) and shape.has_models
             needs_settling = is_set_of_models and (
                 self._notes.has_records or any(map(_is_assigned_to, shape.reachable))
@@ -136,7 +138,7 @@ class Preparation:
         def needs_care(part: Shape) -> bool:
             return self._needs_instance(part) or _is_assigned_to(part) or (isinstance(part, Model) and part.is_strict)
 
-        return not self._converts and not self._notes.has_records and are_usual(shape, (data,), needs_care)
+        return not self._converts and not self._notes.has_records and have_exact_keys(shape, (data,), needs_care)
 
     def _prepare_parts(self, shape: Shape, data: Any) -> Any:
         read_first = {field.name for field in shape.fields if field.reads_input} if isinstance(shape, Model) else ()
@@ -157,9 +159,9 @@ class Preparation:
             return data
         if len(union.alternatives) == 1:
             [only] = union.alternatives
-            could_become_none = union.has_lookalikes and self._notes.class_name(data)
+            could_become_none = union.is_ambiguous and self._notes.class_name(data)
             return only.load(data, self._reading) if could_become_none else self.prepare(only, data)
-        if union.has_lookalikes:
+        if union.is_ambiguous:
             self._must_settle |= self._notes.has_records
             if named := union.named(data, self._reading):
                 return named.load(data, self._reading)
@@ -209,18 +211,18 @@ class Preparation:
         """Return the fields that only the sender's version of a model has, and that must not be refused as extra."""
         may_be_wanted = model.has_own_form or (self._is_read_by_validator and not self._is_thorough)
         unknown = set() if may_be_wanted else data.keys() - model.by_key.keys()
-        if self._reading.is_result:  # the server has cut it down to its hint, so no key is a mistake
+        if self._reading.role is Role.RESULT:  # the server has cut it down to its hint, so no key is a mistake
             return unknown
         unset = self._notes.unset(data) or ()
         return {key for key in unknown if key in unset or f"{AS_DEFAULT}{key}" in unset}
 
     def _leave_out(self, model: Model, data: dict[str, Any], union: Union | None) -> list[ModelField]:
-        """Choose the fields that pydantic must not see, and note what settle() has to do about them."""
+        """Choose the fields that pydantic must not see, and note what restore_unset_fields() has to do about them."""
         unset = self._notes.unset(data)
         optional = [field for field in model.fields if not field.is_required and field.key in data]
         if unset is not None:
             wanted = [field for field in optional if field.name in unset and self._may_be_left_out(field, data)]
-        elif self._is_thorough and not self._reading.is_argument:
+        elif self._is_thorough and self._reading.role is not Role.ARGUMENT:
             # A result does not say what was unset, but a default that fails validation must have been.
             wanted = [field for field in optional if field.is_default(data[field.key])]
         else:
@@ -281,7 +283,7 @@ class Preparation:
             return shape.load(data, self._reading)
         return data
 
-    def settle(self, shape: Shape, value: Any, data: Any, may_be_reordered: bool) -> None:
+    def restore_unset_fields(self, shape: Shape, value: Any, data: Any, may_be_reordered: bool) -> None:
         """Give each model in a validated value the unset fields that it had at the sender."""
         if not self._must_settle or not shape.has_models or value is None or isinstance(value, abc.Set):
             return
@@ -299,7 +301,7 @@ class Preparation:
         for step, part, item in shape.parts(value):
             try:
                 if step in sent:
-                    self.settle(part, item, sent[step], may_be_reordered)
+                    self.restore_unset_fields(part, item, sent[step], may_be_reordered)
             except Mismatch as error:
                 raise error.below(shape.spell(step)) from None
 

@@ -28,7 +28,7 @@ from ._masks import has_masking_model, is_unmasked, overlaid
 from ._own_dumps import (
     computed_fields,
     dumps_as_a_whole,
-    has_serializer,
+    is_pydantic_class,
     masked_names,
     names_with_own_types,
     overrides_dump,
@@ -177,7 +177,7 @@ class _Dumper:
     convert_for_json = staticmethod(_convert_for_json)
     is_root_model = staticmethod(is_root_model)
     root_of = staticmethod(root_of)
-    has_serializer = staticmethod(has_serializer)
+    is_pydantic_class = staticmethod(is_pydantic_class)
     own_dump = staticmethod(own_dump)
 
 

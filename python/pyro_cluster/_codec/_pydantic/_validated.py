@@ -14,7 +14,7 @@ from .._shapes._generics import annotated
 from .._shapes._leaves import Leaf, is_duration
 from .._shapes._plain import FOR_HTTP, SCALARS, in_lists_and_seconds, is_model_class, mark_bytes
 from .._shapes._records import Record
-from .._shapes._shape import Fits, Mismatch, Reading, Shape, Wrapper, Writing
+from .._shapes._shape import Fits, Mismatch, Reading, Role, Shape, Wrapper, Writing
 from .._shapes._unions import Union
 from ._fields import check_version
 from ._masks import has_json_serializer
@@ -61,8 +61,8 @@ class Validated(Wrapper):
         may_mask = FOR_HTTP.get() and self.masks_for_json
         if is_raw and may_mask and value is not None and not writing.is_serialized:
             # Load the raw value first. A str or a row's column is masked only once it has its hinted secret type.
-            data = self.inner.dump(value, Writing(DUMPER, cuts=True))
-            value = self.load(data, Reading(is_argument=False, is_result=True, coerce=converted))
+            data = self.inner.dump(value, Writing(DUMPER, drops_unhinted_fields=True))
+            value = self.load(data, Reading(role=Role.RESULT, coerce=converted))
         elif writing.is_serialized or (is_raw and type(value) in (*SCALARS, dict, list)):
             return Shape.dump(self, value, writing)
         return self._in_wire_forms(serialize(self.adapter.dump_python, value, may_mask), writing)
@@ -156,7 +156,7 @@ class Validated(Wrapper):
 
         def attempt(preparation: Preparation, **options: bool) -> Any:
             value = validate(preparation.input_of(data), **options)
-            preparation.settle(shape, value, data, self._may_reorder)
+            preparation.restore_unset_fields(shape, value, data, self._may_reorder)
             return value
 
         try:

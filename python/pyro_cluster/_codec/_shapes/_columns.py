@@ -80,7 +80,9 @@ def _union_check(union: Union, with_leaves: bool) -> Check:
     return are_exact
 
 
-def are_usual(shape: Shape, data: Collection[Any], needs_care: Callable[[Shape], bool] = lambda shape: False) -> bool:
+def have_exact_keys(
+    shape: Shape, data: Collection[Any], needs_care: Callable[[Shape], bool] = lambda shape: False
+) -> bool:
     """Report whether each record has just the keys that its class writes, and no union has a choice to make."""
 
     def split(shape: Shape, data: Collection[Any]) -> list[Column] | None:
@@ -92,7 +94,7 @@ def are_usual(shape: Shape, data: Collection[Any], needs_care: Callable[[Shape],
         if isinstance(shape, Wrapper):
             return [(shape.inner, data)]
         if isinstance(shape, Union):
-            return _by_alternative(shape, data, shape.only_taker)
+            return _by_alternative(shape, data, shape.sole_candidate)
         if not isinstance(shape, Record):
             return _items(shape, data)
         keys = shape.usual_keys
@@ -114,7 +116,7 @@ def _by_alternative(union: Union, items: Collection[Any], choose: Callable[[Any]
     if union.scalars.issuperset(map(type, items)):
         return []
     items = [item for item in items if type(item) not in union.scalars]
-    if len(union.alternatives) == 1 and not union.has_lookalikes:
+    if len(union.alternatives) == 1 and not union.is_ambiguous:
         return [(union.alternatives[0], items)]
     columns = collections.defaultdict(list)
     for item in items:

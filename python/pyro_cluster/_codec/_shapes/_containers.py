@@ -26,7 +26,7 @@ def is_sequence(value: object) -> bool:
 
 def collected(value: Any, writing: Writing) -> Any:
     """Return the items of a lazy result, such as a query, as a list. Any other value stays as it is."""
-    if type(value) in ARRAYS or not writing.cuts or not isinstance(value, abc.Iterable):
+    if type(value) in ARRAYS or not writing.drops_unhinted_fields or not isinstance(value, abc.Iterable):
         return value
     has_a_form = isinstance(value, (abc.Sequence, abc.Set, abc.Mapping, *FLAT)) or is_record_class(type(value))
     return value if has_a_form else list(value)
@@ -65,7 +65,7 @@ class Items(Shape):
     def dump(self, value: Any, writing: Writing) -> Any:
         value = collected(value, writing)
         if not is_sequence(value):
-            return self._dump_misfit(value, writing)
+            return self._dump_other_type(value, writing)
         return like(value, self.item.dump_all(value, writing))
 
     def load(self, data: Any, reading: Reading) -> Any:
@@ -113,7 +113,7 @@ class Row(Shape):
     def dump(self, value: Any, writing: Writing) -> Any:
         value = collected(value, writing)
         if not self._has_form(value):
-            return self._dump_misfit(value, writing)
+            return self._dump_other_type(value, writing)
         return like(value, self._convert(value, lambda shape, item: shape.dump(item, writing)))
 
     def load(self, data: Any, reading: Reading) -> Any:
@@ -169,7 +169,7 @@ class Entries(Shape):
             value = Shape.dump(self, value, writing)
             writing = dataclasses.replace(writing, is_serialized=True)
         if not isinstance(value, abc.Mapping):
-            return self._dump_misfit(value, writing)
+            return self._dump_other_type(value, writing)
         return self._convert(value, self.key.dump, self.item.dump, writing)
 
     def load(self, data: Any, reading: Reading) -> Any:

@@ -15,7 +15,7 @@ from typing import Any
 import msgspec
 
 from ._plain import ARRAY_KINDS, BYTES, SCALARS, is_subclass
-from ._shape import Fits, Mismatch, Reading, Shape, Writing, unexpected
+from ._shape import Fits, Mismatch, Reading, Role, Shape, Writing, unexpected
 
 _EXACT, _CONVERTED, _TOLERATED = 3, 2, 1  # how well data fits a leaf
 _REFUSALS = (msgspec.ValidationError, ArithmeticError, TypeError, ValueError)
@@ -42,7 +42,7 @@ class Leaf(Shape):
             # msgspec names the value only for an enum. The constructors of other classes may do so anywhere.
             has_no_value = isinstance(error, msgspec.ValidationError) and not message.startswith(_NO_MEMBER)
             refusal = Mismatch(message if has_no_value else f"Invalid {self.cls.__name__}", message=message)
-        if reading.is_result and reading.coerce and type(self) is Leaf:
+        if reading.role is Role.RESULT and reading.coerce and type(self) is Leaf:
             with contextlib.suppress(*_REFUSALS):
                 is_bit = self.cls is bool and data in (0, 1)  # Databases store booleans as 0 and 1.
                 return self._convert(bool(data) if is_bit else reading.coerce(self.cls, data))
@@ -64,7 +64,7 @@ class Leaf(Shape):
             return self.cls(value)
         if writing.is_serialized and isinstance(value, dict) and dict not in self.wire:  # The dict was a record.
             raise unexpected(self.cls.__name__, value)
-        return self._dump_misfit(value, writing)
+        return self._dump_other_type(value, writing)
 
     def dump_all(self, values: Collection[Any], writing: Writing) -> list[Any]:
         if SCALARS.issuperset(map(type, values)):

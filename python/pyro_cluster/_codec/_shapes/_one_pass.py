@@ -16,7 +16,7 @@ from typing import Any
 import msgspec
 
 from .._packed import Packed
-from ._columns import are_usual, exactness_check
+from ._columns import exactness_check, have_exact_keys
 from ._containers import Entries, Items
 from ._leaves import Choice, Leaf, is_leaf_of
 from ._plain import BYTES, SCALARS, plain
@@ -94,7 +94,7 @@ class OnePass:
     def load(self, data: object) -> Any:
         """Like unpack, for plain data, whose keys take the place of the fingerprint."""
         try:
-            return msgspec.convert(data, self._hint) if are_usual(self._shape, (data,)) else msgspec.NODEFAULT
+            return msgspec.convert(data, self._hint) if have_exact_keys(self._shape, (data,)) else msgspec.NODEFAULT
         except msgspec.ValidationError:
             return msgspec.NODEFAULT
 

@@ -122,14 +122,14 @@ class Positional(Record):
         return 1 if self.tag else 0
 
     def dump(self, value: Any, writing: Writing) -> Any:
-        if writing.cuts and is_dict(value := row_as_dict(value)):
+        if writing.drops_unhinted_fields and is_dict(value := row_as_dict(value)):
             return self._in_order(self._by_position(self._dump_dict(value, writing)))
-        has_named_fields = self.holds(value) or (writing.cuts and may_have_fields(value))
+        has_named_fields = self.holds(value) or (writing.drops_unhinted_fields and may_have_fields(value))
         if has_named_fields:
             return like(value if self.holds(value) else [], self._in_order(self._dump_attributes(value, writing)))
         if not isinstance(value, list | tuple):
-            return self._dump_misfit(value, writing)
-        if writing.cuts:
+            return self._dump_other_type(value, writing)
+        if writing.drops_unhinted_fields:
             value = value[: self._start + len(self.fields)]
         known = self.map(value, lambda name, shape, item: shape.dump(item, writing))
         return Shape.dump(self, known, writing)

@@ -133,9 +133,9 @@ class Record(Shape):
     def dump(self, value: Any, writing: Writing) -> Any:
         if type(value) is not self.cls and is_dict(value := row_as_dict(value)):
             return self._dump_dict(value, writing)
-        if self.holds(value) or (writing.cuts and may_have_fields(value)):
+        if self.holds(value) or (writing.drops_unhinted_fields and may_have_fields(value)):
             return self._dump_attributes(value, writing)
-        return self._dump_misfit(value, writing)
+        return self._dump_other_type(value, writing)
 
     def _dump_attributes(self, value: object, writing: Writing) -> Any:
         if writing.is_serialized:  # pydantic has passed over an object that it does not know
@@ -159,13 +159,13 @@ class Record(Shape):
                     data[field.key] = field.shape.dump(item, how)
                 except Mismatch as error:
                     raise error.below(f".{field.name}") from None
-        if writing.cuts and len(data) != len(self.usual_keys):
+        if writing.drops_unhinted_fields and len(data) != len(self.usual_keys):
             self._check_required(data, type(value))
         return data
 
     def _own_dump(self, value: object, models: ModelDumper) -> tuple[dict[str, Any], Collection[str]]:
         """Return the fields that a model of another class dumps itself, perhaps masked, and the names that it hides."""
-        if not models.has_serializer(type(value)):
+        if not models.is_pydantic_class(type(value)):
             return {}, ()
         fields = [field for field in self.fields if field.travels]
         return models.own_dump(
@@ -190,7 +190,7 @@ class Record(Shape):
 
     def _dump_dict(self, value: abc.Mapping[Any, Any], writing: Writing) -> dict[Any, Any]:
         data = self._cut_dict(value, writing)
-        if writing.cuts:
+        if writing.drops_unhinted_fields:
             self._check_required(data, type(value))
         return data
 
@@ -198,10 +198,14 @@ class Record(Shape):
         data = {}
         for key, item in value.items():
             field = self.by_key.get(key)
-            if field is not None and (field.travels or not writing.cuts):
+            if field is not None and (field.travels or not writing.drops_unhinted_fields):
                 how = dataclasses.replace(writing, is_serialized=True) if field.is_encoded else writing
                 data[key] = self._dump_field(field, item, how)
-            elif not writing.cuts or key in self.usual_keys or (self.keeps_extra_fields and field is None):
+            elif (
+                not writing.drops_unhinted_fields
+                or key in self.usual_keys
+                or (self.keeps_extra_fields and field is None)
+            ):
                 data[key] = Shape.dump(self, item, writing)
         return data
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import enum
 import functools
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -77,11 +78,22 @@ class ModelDumper(Protocol):
     def root_of(self, model: Any, is_read_by_serializer: bool) -> tuple[Any, bool]:
         """Return the content of a root model, and whether that is dumped already."""
 
-    def has_serializer(self, cls: Any) -> bool:
+    def is_pydantic_class(self, cls: Any) -> bool:
         """Report whether own_dump takes the instances of a class."""
 
     def own_dump(self, model: Any, wanted: Mapping[str, Shape]) -> tuple[dict[str, Any], Collection[str]]:
         """Return the wanted fields that a model must dump itself, and the names of those that it hides."""
+
+
+class Role(enum.Enum):
+    """What a value is in its message."""
+
+    ARGUMENT = enum.auto()
+    """Only an argument says which fields of its models are unset."""
+    RESULT = enum.auto()
+    """A result loses its unhinted fields, is coerced as laxly as in FastAPI, and may have a newer version's fields."""
+    EVENT = enum.auto()
+    """Neither applies to an event, or to the attributes of an exception."""
 
 
 @dataclass(frozen=True)
@@ -90,7 +102,7 @@ class Writing:
 
     models: ModelDumper
     for_json: bool = False
-    cuts: bool = False
+    drops_unhinted_fields: bool = False
     """Whether a dict or an object of another class is cut down to the fields of the hinted record."""
     is_serialized: bool = False
     """Whether pydantic has dumped the value already, so that its serializers must not run again."""
@@ -103,10 +115,7 @@ class Reading:
     """How data is loaded."""
 
     notes: Notes = field(default_factory=Notes)
-    is_argument: bool = True
-    """Whether the data is an argument. Only arguments say which fields are unset."""
-    is_result: bool = False
-    """Whether the data is a result, which is coerced as laxly as in FastAPI, and may have a newer version's fields."""
+    role: Role = Role.ARGUMENT
     coerce: Callable[[type, object], Any] | None = None
     """Converts a leaf of a result that msgspec has refused to the given class. It raises TypeError or ValueError."""
     is_trial: bool = False
@@ -136,7 +145,7 @@ class Shape:
     """Whether it has a custom serializer or validator."""
     masks_for_json = False
     """Whether it has a secret, or a custom serializer that is meant for JSON."""
-    has_lookalikes = False
+    is_ambiguous = False
     """Whether it is a union in which one alternative may take the data of another."""
 
     @property
@@ -221,7 +230,7 @@ class Shape:
             total += fit
         return total
 
-    def _dump_misfit(self, value: object, writing: Writing) -> Any:
+    def _dump_other_type(self, value: object, writing: Writing) -> Any:
         """Dump a value that does not match its hint.
 
         Raise Mismatch if it is a result whose undeclared fields cannot be filtered out.
@@ -229,7 +238,9 @@ class Shape:
         if writing.models.is_root_model(type(value)):
             root, is_dumped = writing.models.root_of(value, self.has_serializers)
             return self.dump(root, replace(writing, is_serialized=True) if is_dumped else writing)
-        if writing.cuts and (record_classes(value) or (self.has_records and type(value) not in SCALARS)):
+        if writing.drops_unhinted_fields and (
+            record_classes(value) or (self.has_records and type(value) not in SCALARS)
+        ):
             raise Mismatch(f"a {type(value).__qualname__} does not have the form of its hint")
         return Shape.dump(self, value, writing)
 
@@ -285,12 +296,12 @@ class Shape:
 
     @functools.cached_property
     def needs_trial_validation(self) -> bool:
-        return any(shape.has_lookalikes for shape in self.reachable)
+        return any(shape.is_ambiguous for shape in self.reachable)
 
     @functools.cached_property
     def needs_preparation(self) -> bool:
         """Whether the received data may need changes before pydantic validates it."""
-        return any(shape.is_record or shape.is_root or shape.has_lookalikes for shape in self.reachable)
+        return any(shape.is_record or shape.is_root or shape.is_ambiguous for shape in self.reachable)
 
 
 class Wrapper(Shape):

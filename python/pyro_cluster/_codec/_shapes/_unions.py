@@ -19,7 +19,7 @@ from ._containers import Entries, Items, Row, collected, is_sequence
 from ._leaves import Choice, Leaf, is_duration, is_leaf_of, tag_of
 from ._plain import FLAT, FOR_HTTP, SCALARS, is_model_class, is_record_class, record_classes
 from ._records import MISSING, Record, is_dict
-from ._shape import Convert, Fits, Mismatch, Part, Reading, Shape, Wrapper, Writing, unexpected, unwrapped
+from ._shape import Convert, Fits, Mismatch, Part, Reading, Role, Shape, Wrapper, Writing, unexpected, unwrapped
 
 
 class Union(Shape):
@@ -41,7 +41,7 @@ class Union(Shape):
         return self.alternatives
 
     @functools.cached_property
-    def has_lookalikes(self) -> bool:  # type: ignore[override]
+    def is_ambiguous(self) -> bool:  # type: ignore[override]
         if self.is_optional and any(_is_root_of_none(each) for each in self.alternatives):
             return True
         if self.is_discriminated:
@@ -87,8 +87,8 @@ class Union(Shape):
         tables: dict[str, dict[object, list[Shape]]] = {}
         for key, literals in itertools.chain.from_iterable(own.items() for own in tags.values()):
             for literal in literals:
-                takers = [each for each, own in tags.items() if key not in own or literal in own[key]]
-                tables.setdefault(key, {})[literal] = takers
+                candidates = [each for each, own in tags.items() if key not in own or literal in own[key]]
+                tables.setdefault(key, {})[literal] = candidates
         return tables
 
     def with_tags_of(self, value: Any) -> Sequence[Shape]:
@@ -113,7 +113,7 @@ class Union(Shape):
     @functools.cached_property
     def scalars(self) -> frozenset[type]:
         """The scalar types that load as they are, without choosing an alternative."""
-        if self.has_lookalikes and not self._are_as_declared:
+        if self.is_ambiguous and not self._are_as_declared:
             return frozenset()
         found = {each.scalar for each in self.alternatives if isinstance(each, Leaf) and each.scalar}
         # A wrapper may validate its data, so its types cannot be loaded as they are.
@@ -121,7 +121,7 @@ class Union(Shape):
         return frozenset(found | {type(None)} if self.is_optional else found)
 
     @functools.cached_property
-    def _takers(self) -> dict[type, list[tuple[Shape, set[str]]]]:
+    def _candidates_by_type(self) -> dict[type, list[tuple[Shape, set[str]]]]:
         """For lists, dicts and texts, the alternatives that may take them, each with the keys that it needs."""
         if not self._are_as_declared:
             return {}
@@ -135,13 +135,13 @@ class Union(Shape):
         kinds = (list, dict, str) if has_plain_text else (list, dict)
         return {kind: [(each, _needed_keys(each)) for each in self.alternatives if kind in each.wire] for kind in kinds}
 
-    def only_taker(self, data: Any) -> Shape | None:
+    def sole_candidate(self, data: Any) -> Shape | None:
         """Return the alternative for plain data, if its type, tags and keys leave only one. It does not recurse."""
-        takers = self._takers.get(type(data), ())
+        candidates = self._candidates_by_type.get(type(data), ())
         if type(data) is not dict:
-            return takers[0][0] if len(takers) == 1 else None
+            return candidates[0][0] if len(candidates) == 1 else None
         possible = self.with_tags_of(data) if self._by_tag else self.alternatives
-        found = [each for each, keys in takers if each in possible and keys <= data.keys()]
+        found = [each for each, keys in candidates if each in possible and keys <= data.keys()]
         return found[0] if len(found) == 1 else None
 
     def matching(self, data: Any) -> list[Shape]:
@@ -155,8 +155,8 @@ class Union(Shape):
         """Return the alternatives to try. If none fits, those of the data's type give the best error message."""
         if len(self.alternatives) == 1:
             return self.alternatives
-        if taker := self.only_taker(data):
-            return [taker]
+        if sole := self.sole_candidate(data):
+            return [sole]
         possible = self.with_tags_of(data)
         if len(possible) == 1:
             return possible
@@ -209,11 +209,11 @@ class Union(Shape):
         items = collected(value, writing) if list in self.wire else value
         if items is not value:  # Dump the collected list, or the first alternative would exhaust the iterator.
             return self.dump(items, writing)
-        if writing.cuts and (self.has_records or record_classes(value)):
+        if writing.drops_unhinted_fields and (self.has_records or record_classes(value)):
             return self._dump_as_nearest(value, writing)
-        if is_record_class(type(value)) and (self.has_lookalikes or self._lacks_a_tag(value)):
+        if is_record_class(type(value)) and (self.is_ambiguous or self._lacks_a_tag(value)):
             raise Mismatch(f"a {type(value).__qualname__} is none of the classes of the union")
-        return self._dump_misfit(value, writing)
+        return self._dump_other_type(value, writing)
 
     def _check_tag(self, alternative: Shape, value: object, data: object) -> None:
         """Raise Mismatch if a subclass omits or changes the tag of its hinted class.
@@ -226,9 +226,9 @@ class Union(Shape):
             return
         own_tags = {key: getattr(value, key, None) for key in _tags(alternative)}
         rivals = [each for each in self.with_tags_of(data) if each is not alternative and _tags(each)]
-        takers_of_own_tags = self.with_tags_of(own_tags)
-        has_changed_a_tag = alternative not in takers_of_own_tags
-        has_left_out_a_tag = not self.has_lookalikes and any(each not in takers_of_own_tags for each in rivals)
+        with_own_tags = self.with_tags_of(own_tags)
+        has_changed_a_tag = alternative not in with_own_tags
+        has_left_out_a_tag = not self.is_ambiguous and any(each not in with_own_tags for each in rivals)
         if has_changed_a_tag or has_left_out_a_tag:
             raise Mismatch(
                 f"this {type(value).__qualname__} would arrive as another alternative of its union, "
@@ -271,7 +271,7 @@ class Union(Shape):
             # Without a tag in the data, every alternative would assume its own tag.
             raise Mismatch(f"Object missing required field `{tags[0][0]}`")
         errors = []
-        for each in candidates or (self.alternatives if reading.is_result else ()):
+        for each in candidates or (self.alternatives if reading.role is Role.RESULT else ()):
             try:
                 return each.load(data, reading)
             except Mismatch as error:
