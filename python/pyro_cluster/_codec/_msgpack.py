@@ -45,7 +45,16 @@ def dump(value: object, annotations: MutableMapping[str, bytes]) -> bytes:
 
 
 def parse(payload: bytes, offsets: bytes = b"", *, classes: bool, aware: bool = False) -> Any:
-    """Return the value. An instant without an offset is in UTC if ``aware``, and otherwise in naive local time."""
+    """Return the value. An instant without an offset is in UTC if ``aware``, and otherwise in naive local time.
+
+    A sender at UTC+1 writes the naive time 12:00 as the instant 11:00 UTC. A receiver at UTC+9 gets:
+
+        12:00, naive    with the sender's ``offsets``
+        11:00 UTC       without them, if ``aware``
+        20:00, naive    otherwise, as in Pyro5
+
+    With ``classes``, a dict that has the key ``__class__`` becomes an instance. A list as a key becomes a tuple.
+    """
     pending = list(_OFFSET.iter_unpack(offsets))[::-1]
 
     def extension(code: int, data: bytes) -> object:

@@ -40,6 +40,10 @@ class Notes:
         return bool(self._class_names or self._unset)
 
     @property
+    def has_unset_fields(self) -> bool:
+        return bool(self._unset)
+
+    @property
     def has_class_names(self) -> bool:
         return bool(self._class_names)
 
@@ -55,7 +59,10 @@ class Notes:
         return self._class_names.get(id(data), (data, ""))[1]
 
     def add_unset(self, data: object, names: Iterable[str]) -> None:
-        self._unset[id(data)] = data, frozenset(names)
+        """Record which fields a sender calls unset. For the gateway's callers, each field that they send is set."""
+        is_from_gateway = _annotations.SHOWN_RESULT in self.annotations
+        if not is_from_gateway:
+            self._unset[id(data)] = data, frozenset(names)
 
     def unset(self, data: object) -> frozenset[str] | None:
         """Return the fields that were unset in the model that this dict stands for, if the sender has said so."""

@@ -280,3 +280,24 @@ def test_a_model_that_does_not_write_its_tag_is_refused(service, hint, pet):
 
 def test_the_first_alternative_needs_no_tag(service):
     assert service.argument(TersePuppy | Term, TersePuppy()) == TersePuppy()
+
+
+class LastPage(BaseModel):
+    rows: list[int]
+    total: int
+
+
+class Page(BaseModel):
+    rows: list[int]
+    next: str
+
+
+class PageWithCode(Page):
+    @pydantic.field_serializer("next")
+    def as_it_is(self, value):
+        return value
+
+
+@pytest.mark.parametrize("first", [Page, PageWithCode])
+def test_each_alternative_gets_the_items_of_a_lazy_result(service, first):
+    assert service.result(first | LastPage, {"rows": iter([1, 2]), "total": 2}) == LastPage(rows=[1, 2], total=2)

@@ -1,9 +1,12 @@
 """The unset fields of a model stay unset wherever the model stands, or the call is refused."""
 
 import dataclasses
+import datetime as dt
 import enum
+import math
 import typing
 import uuid
+from decimal import Decimal
 from typing import Annotated, Any
 
 import pydantic
@@ -166,3 +169,50 @@ class Training:
 
 def test_a_dataclass_may_have_a_field_that_pydantic_reserves(service):
     assert service.argument(Any, Training("small.yaml"))["model_config"] == "small.yaml"
+
+
+class Level(BaseModel):
+    number: int = 0
+
+
+@pytest.mark.parametrize("with_class", [True, False])
+@pytest.mark.parametrize(
+    ("hint", "default"),
+    [
+        (dt.timedelta, Field(dt.timedelta(0), gt=dt.timedelta(0))),
+        (dt.datetime, dt.datetime(2026, 1, 31, tzinfo=dt.timezone.utc)),
+        (tuple[int, ...], Field((), min_length=1)),
+        (set[str], {"a", "b", "c"}),
+        (float, Field(math.nan, gt=0)),
+        (str, Field(default_factory=lambda: "", min_length=1)),
+        (list[str], Field(default_factory=lambda: ["a"], min_length=2)),
+        (Level, Field(default_factory=Level)),
+        (Patch, Field(default_factory=Patch)),
+        (int, Field(default_factory=lambda fields: fields["page"] + 1)),
+    ],
+)
+def test_a_default_goes_unchecked_in_any_form(service, hint, default, with_class):
+    class Search(BaseModel):
+        page: int = 1
+        other: hint = default
+
+        @pydantic.model_validator(mode="after")
+        def has_only_the_page(self):
+            assert self.model_fields_set == {"page"}
+            return self
+
+    sent = Search(page=2)
+    got = service.argument(Search, sent, with_class)
+    assert got == sent or math.isnan(got.other)
+
+
+class Limited(BaseModel, str_max_length=32):
+    key: pydantic.UUID4 = Field(default_factory=uuid.uuid4)
+    token: str = Field(default_factory=lambda: uuid.uuid4().hex)
+    price: Decimal = Field(default_factory=lambda: Decimal(1), decimal_places=2)
+
+
+@pytest.mark.parametrize("wrong", [{"key": uuid.UUID(int=1)}, {"token": "x" * 33}, {"price": Decimal("0.001")}])
+def test_a_scalar_from_a_factory_meets_the_constraints(service, wrong):
+    forged = Limited.model_construct(_fields_set=set(), **wrong)
+    pytest.raises(TypeError, service.argument, Limited, forged).match(rf"value\.{next(iter(wrong))}")

@@ -18,7 +18,7 @@ from ._arrival import changed_paths, check_arrival, may_arrive_as_another_class
 from ._instances import SECRET, fields_in_state, validates_calls
 from ._resolve import shape_of_marked, shape_of_type, shape_of_unknown, shape_of_whole, with_constraints
 from ._serializing import DUMPER
-from ._unset import mark_unset, note_unset, unset_fields
+from ._unset_annotation import mark_unset, note_unset, unset_fields
 from ._validated import converted
 
 __all__ = [

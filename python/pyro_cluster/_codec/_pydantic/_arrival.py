@@ -17,7 +17,8 @@ from .._shapes._records import MISSING, Field, Record
 from .._shapes._shape import Mismatch, Part, Shape
 from .._shapes._unions import Union
 from ._cutting import fields_as_dict
-from ._models import Model, ModelField, Root
+from ._model_field import ModelField
+from ._models import Model, Root
 from ._serializing import plain_of_pydantic
 
 

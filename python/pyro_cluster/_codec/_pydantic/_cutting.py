@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+import collections
 from typing import Any
 
-from .._shapes._plain import FLAT, is_model_class
+from .._shapes._plain import FLAT, SCALARS, is_model_class
 from .._shapes._records import Record, is_dict
 from .._shapes._shape import Shape
+
+_DICTS = frozenset({dict, collections.OrderedDict, collections.Counter})
+_SEQUENCES = frozenset({list, tuple, set, collections.deque})
 
 
 def _field_names(cls: type) -> set[str]:
@@ -23,9 +27,17 @@ def fields_as_dict(value: Any) -> dict[Any, Any] | None:
 
 
 def copied(data: Any) -> Any:
-    if type(data) is dict:
-        return {key: copied(item) for key, item in data.items()}
-    return [copied(item) for item in data] if type(data) is list else data
+    """Copy the containers within data, so that a validator may change them. All other values are shared."""
+    kind = type(data)
+    if kind in _DICTS:
+        copy = data.copy()
+        for key, item in data.items():
+            if type(item) not in SCALARS:
+                copy[key] = copied(item)
+        return copy
+    if kind in _SEQUENCES:
+        return kind(data if SCALARS.issuperset(map(type, data)) else map(copied, data))
+    return data
 
 
 def is_flat(value: object) -> bool:

@@ -12,13 +12,15 @@ from .._shapes._generics import annotated, bindings_by_base, substitute
 from .._shapes._records import MISSING
 from ._defaults import Conversion
 from ._instances import is_root_model
-from ._models import Model, ModelField, Serialized, config_of
+from ._model_field import ModelField
+from ._models import Model, Serialized, config_of
 from ._own_dumps import overrides_dump
 
 EARLY_VALIDATORS = frozenset({"BeforeValidator", "PlainValidator", "WrapValidator"})
 """The pydantic marks that get the input as it came."""
 
 _VALIDATORS = EARLY_VALIDATORS | {"AfterValidator"}
+_NO_CONSTRAINTS = _VALIDATORS | {"Discriminator"}
 _ENCODINGS = frozenset({"EncodedBytes", "EncodedStr"})
 
 
@@ -60,6 +62,7 @@ def of_model(hint: Any, resolve: Resolve) -> list[ModelField]:
         bare = substitute(info.annotation, bound)
         shape = resolve(annotated(bare, marks))
         has_serializer = bool({name, "*"} & serialized)
+        constraints = [mark for mark in info.metadata if type(mark).__name__ not in _NO_CONSTRAINTS]
         field = ModelField(
             name,
             Serialized(shape) if has_serializer else shape,
@@ -74,7 +77,8 @@ def of_model(hint: Any, resolve: Resolve) -> list[ModelField]:
             may_be_excluded=bool(getattr(info, "exclude_if", None)),
             has_validators=bool(info.metadata or {name, "*"} & validated),
             runs_code=bool({name, "*"} & validated) or _has_mark(annotated(bare, marks), _VALIDATORS),
-            convert=Conversion(bare, config_of(cls)),
+            convert=Conversion(bare, constraints, config_of(cls)),
+            validates_default=bool(info.validate_default or config_of(cls).get("validate_default")),
             reads_input=bool({name, "*"} & read_first) or _reads_input(info),
             is_encoded=_has_mark(annotated(bare, marks), _ENCODINGS),
             has_serializer=has_serializer,

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import collections
 import contextlib
 import dataclasses
 import functools
@@ -10,89 +9,18 @@ import sys
 from collections.abc import Collection, Iterator
 from typing import Any, get_origin
 
-from .._shapes._paths import dump_with_slashes
+from .._notes import Notes
+from .._shapes._containers import collected
 from .._shapes._plain import FOR_HTTP, SCALARS, is_model_class, is_record_class
 from .._shapes._records import MISSING, Field, Record, is_dict, log, may_have_fields, row_as_dict
 from .._shapes._shape import MAX_FAULTS, Convert, Fits, Mismatch, Part, Reading, Shape, Step, Wrapper, Writing
 from ._cutting import copied, fields_as_dict, is_flat, unhinted_names, without_keys
-from ._defaults import Conversion
 from ._instances import is_root_model, load_expired_rows
+from ._model_field import ModelField
 from ._own_dumps import dumps_as_a_whole, is_pydantic_class, masked_names, overrides_dump
 from ._serializing import DUMPER, serialize, serialized
 
 _SERIALIZED = Writing(DUMPER, drops_unhinted_fields=True, is_serialized=True)
-_STABLE_FACTORIES = (list, dict, set, frozenset, tuple, str, bytes, int, float, bool)
-
-
-@dataclasses.dataclass(eq=False)
-class ModelField(Field):
-    has_validators: bool = False
-    has_serializer: bool = False
-    """Whether a method of the model serializes it."""
-    is_sent_whole: bool = False
-    may_be_excluded: bool = False
-    runs_code: bool = False
-    """Whether one of its validators is a function, and no mere constraint."""
-    convert: Conversion = dataclasses.field(kw_only=True)
-
-    @functools.cached_property
-    def may_pass_records_on(self) -> bool:
-        """Whether a custom serializer gets records, in which case pydantic does not filter out undeclared fields."""
-        return self.shape.is_opaque and self.shape.has_records and not self.is_sent_whole
-
-    @property
-    def _stable_default(self) -> Any:
-        return self.factory() if self.factory in _STABLE_FACTORIES and self.factory else self.default
-
-    @functools.cached_property
-    def has_raw_default(self) -> bool:
-        """Whether validation would convert or refuse the default, as for ``discount: Decimal = 0``."""
-        return self._stable_default is not MISSING and not self.convert.keeps(self._stable_default)
-
-    @functools.cached_property
-    def default_needs_validation(self) -> bool:
-        """Whether only pydantic can finish its default, by the field's validators or within a nested model."""
-        if self.has_raw_default:
-            default = self._stable_default
-            is_convertible = self.convert(default) is not default
-            return self.reads_input or self.shape.is_opaque or (is_convertible and self.runs_code)
-        models = [each for each in self.shape.reachable if isinstance(each, Model)] if self._default_data else []
-        return any(field.has_raw_default for model in models for field in model.fields)
-
-    @functools.cached_property
-    def _default_data(self) -> Any:
-        default = self._stable_default
-        try:
-            return default if default is MISSING else self.shape.dump(default, Writing(DUMPER))
-        except Mismatch:
-            return MISSING
-
-    @functools.cached_property
-    def _default_forms(self) -> list[Any]:
-        """The data that stands for the default. Releases up to 0.6 send a Windows path with its backslashes."""
-        if self._default_data is MISSING or not self.shape.has_paths:
-            return [self._default_data]
-        return [self._default_data, dump_with_slashes(self.shape, self._stable_default, Writing(DUMPER))]
-
-    def has_default_in(self, model: object) -> bool:
-        with contextlib.suppress(ValueError):  # numpy's arrays have no plain equality
-            return bool(getattr(model, self.name, None) == self._stable_default)
-        return False
-
-    def is_default(self, data: object) -> bool:
-        """Report whether plain data is the default, so that pydantic would make the same value without it."""
-        for default in self._default_forms:
-            is_equal = type(data) is type(default) and bool(data == default)
-            if is_equal and (type(data) in SCALARS or repr(data) == repr(default)):  # [True] equals [1]
-                return True
-        return False
-
-    def load_unvalidated(self, data: object, reading: Reading) -> Any:
-        """Give plain data its class, without the validators and constraints of the field."""
-        shape = self.shape
-        while isinstance(shape, Wrapper) and not shape.is_opaque and not _is_made_by_pydantic(shape.inner):
-            shape = shape.inner
-        return dataclasses.replace(self, shape=shape).load(data, reading)
 
 
 class Model(Record):
@@ -129,6 +57,14 @@ class Model(Record):
         return bool(
             has_hook or hasattr(cls, "__post_init__") or decorators.model_validators or decorators.root_validators
         )
+
+    def validate_again(self, instance: object) -> None:
+        """Run the model's validators with ``mode="after"`` on an instance, as pydantic does when it is given one."""
+        modes = {each.info.mode for each in self.cls.__pydantic_decorators__.model_validators.values()}
+        # A wrapping validator may expect a dict, and to validate the fields again would refuse an invalid default.
+        would_do_more = "wrap" in modes or self._config.get("revalidate_instances") == "always"
+        if "after" in modes and not would_do_more:
+            self.cls.__pydantic_validator__.validate_python(instance)
 
     @functools.cached_property
     def _can_dump_at_once(self) -> bool:
@@ -180,6 +116,15 @@ class Model(Record):
         return False
 
     def dump(self, value: Any, writing: Writing) -> Any:
+        """Dump an instance, a dict, or a result of another class that has the model's fields.
+
+        For ``class User(BaseModel): name: str``, each of these results gives ``{"name": "bo"}``::
+
+            User(name="bo")                     # pydantic dumps it in one call
+            Admin(name="bo", token="t")         # a subclass dumps itself, and loses its own fields
+            {"name": "bo", "token": "t"}        # as an argument it would keep the token, for the receiver to judge
+            UserRow(name="bo", token="t")       # its attributes are read
+        """
         if type(value) is self.cls and (data := self._dump_at_once(self._serializer, value)):
             return data
         value = row_as_dict(value)
@@ -277,6 +222,9 @@ class Model(Record):
             raise explained(error) from None
 
     def _dump_converted(self, source: Any, writing: Writing) -> Any:
+        if writing.collected is not None and is_dict(source):  # Another alternative of a union may need the items too.
+            lazy = {key: iter(collected(item, writing)) for key, item in source.items() if isinstance(item, Iterator)}
+            source = {**source, **lazy}
         instance, dumped = self._converted(source)
         data = self.dump(instance, writing)
 
@@ -356,10 +304,6 @@ def config_of(cls: Any) -> Any:
     return getattr(cls, "model_config", None) or getattr(cls, "__pydantic_config__", {})
 
 
-def _is_made_by_pydantic(shape: Shape) -> bool:
-    return isinstance(shape, Model | Root) or getattr(shape, "cls", None) is collections.defaultdict
-
-
 def _has_masking_model(shape: Shape, value: object) -> bool:
     """Report whether a value has a model of another class than its hint, which may hide or mask a hinted field."""
     cls: Any = type(value)
@@ -425,6 +369,10 @@ class Root(Wrapper):
                 raise
             return self.inner.dump(value.root, writing)  # pydantic cannot dump a set of models, but the shapes can
         return data if has_own_form else self.inner.dump(data, _SERIALIZED)
+
+    def content_of(self, data: Any, notes: Notes) -> Any:
+        """Unwrap the data if a sender without hints has written the model as an instance with one field."""
+        return data["root"] if notes.class_name(data) and data.keys() == {"root"} else data
 
     def parts(self, value: Any) -> Iterator[Part]:
         yield "root", self.inner, getattr(value, "root", value)

@@ -1,204 +1,268 @@
-"""Says which fields of the models in an argument are unset, and finds them again in its plain data."""
+"""Keeps the unset fields of models out of pydantic's input, and restores them in the validated value.
+
+pydantic does not validate a default, and counts every field in its input as set. That a field is unset is only the
+sender's word, though, and a list that was changed in place is unset too. So the value decides what is checked:
+
+    the value is              it must pass                 what arrives
+    the default               nothing                      the default, with its hinted type
+    from a varying factory    the field's constraints      the sender's value
+    anything else             all that a set field must    what the validators make of it
+
+In each case, the field counts as unset afterwards.
+"""
 
 from __future__ import annotations
 
-import operator
-import sys
+import collections
+import contextlib
+import dataclasses
 from collections import abc
-from collections.abc import Collection
 from typing import Any
 
-from .._shapes._containers import Entries, Items, Row, is_sequence
-from .._shapes._leaves import Leaf
-from .._shapes._plain import SCALARS, is_model_class
-from .._shapes._records import Record, is_dict
-from .._shapes._shape import Mismatch, Part, Shape, unwrapped
-from .._shapes._unions import Union, narrowed
-from ._cutting import fields_as_dict
-from ._instances import is_root_model
-from ._models import Model
+from .._shapes._containers import Entries, Items
+from .._shapes._leaves import Choice
+from .._shapes._records import Field, Record
+from .._shapes._shape import Mismatch, Reading, Role, Shape, Step, Writing, unwrapped
+from .._shapes._unions import Union, leaves_of_union, narrowed
+from ._attempts import Attempt
+from ._defaults import Origin, are_equal
+from ._model_field import ModelField
+from ._models import Model, Root, explained
+from ._serializing import DUMPER
 
-_NOTHING: Any = [[], {}]
-
-AS_DEFAULT = "="
-"""The prefix for a field that is set, but has its default. Earlier releases ignore such a name as unknown."""
+Predicate = abc.Callable[[Shape], bool]
 
 
-def unset_fields(shape: Shape, value: Any) -> Any:
-    """Return the unset fields of the models in a value: ``[names, {step: the same}]``, or None.
+class NotRecreated(Exception):
+    """pydantic has not made the sender's value for a field that was omitted in the hope that it would."""
 
-    A dict that contains unset fields lists all its keys, so that the receiver can match them by position if it spells
-    them differently.
+
+@dataclasses.dataclass
+class _Plan:
+    """What happens to the unset fields of one model."""
+
+    model: Model
+    omitted: list[ModelField]
+    restored: list[tuple[ModelField, Origin]]
+    """The fields that must have the sender's value afterwards."""
+
+
+class UnsetFields:
+    """The unset fields in one attempt at validation.
+
+    A value may differ from its declared default because the model itself has changed it, as with ``validate_default``.
+    If ``may_recreate``, such a field is omitted, and the attempt counts only if pydantic makes the same value again.
     """
-    # A value with parts that meets the hint of a scalar is meant for another parameter, behind a decorator.
-    says_nothing = type(shape) is Shape or isinstance(shape, Leaf)
-    if says_nothing and type(value) not in SCALARS and "pydantic" in sys.modules:
-        return _unset_by_class(value)
-    return _unset_by_shape(shape, value)
 
+    def __init__(self, root: Shape, reading: Reading, attempt: Attempt, may_recreate: bool) -> None:
+        self._root = root
+        self._reading = reading
+        self._notes = reading.notes
+        self._attempt = attempt
+        self._may_recreate = may_recreate
+        self._plans: dict[int, _Plan] = {}  # by the id() of a model's data
+        self.must_restore = False
+        self.unconfirmed = 0
+        """The number of omitted values that pydantic was to recreate, and that have not been found equal yet."""
 
-def _unset_by_shape(shape: Shape, value: Any) -> Any:
-    if not shape.may_have_unset_fields or value is None:
-        return None
-    shape = narrowed(shape, _holder_or_likeliest, value)
-    if isinstance(shape, Items | Row | Entries) and is_root_model(type(value)):
-        value = value.root
-    if isinstance(shape, Items) and _have_all_fields_set(shape.item, value):
-        return None
-    names = _unset_names(value) if shape.is_model else []
-    if isinstance(shape, Model) and shape.forbids_extra_fields and shape.holds(value):
-        optional = [field for field in shape.fields if field.name not in names and not field.is_required]
-        names += [AS_DEFAULT + field.name for field in optional if field.has_default_in(value)]
-    if isinstance(shape, Model) and not shape.may_have_unset_fields_below:
-        return [names, {}] if names else None
+    def omit(
+        self, model: Model, data: dict[str, Any], union: Union | None, is_preloaded: Predicate
+    ) -> list[ModelField]:
+        """Choose the fields that pydantic must not see.
 
-    below: dict[str, Any] = {}
-    for step, part, item in shape.parts(value):
-        try:
-            found = _unset_by_shape(part, item) or _NOTHING
-            is_listed = found is not _NOTHING or isinstance(shape, Entries)
-            if is_listed and below.setdefault(str(shape.key_of(step)), found) != found:
-                raise Mismatch("another key has the same text, so the unset fields of their models would be confused")
-        except Mismatch as error:
-            raise error.below(shape.spell(step)) from None
-    has_any_below = any(found is not _NOTHING for found in below.values())
-    return [names, below] if names or has_any_below else None
+        ``union`` is set if the model is one of its alternatives. ``is_preloaded`` reports whether a shape's data is
+        loaded before pydantic runs.
+        """
+        unset = self._notes.unset(data)
+        optional = [field for field in model.fields if not field.is_required and field.key in data]
+        if unset is not None:
+            fields = [field for field in optional if field.name in unset]
+        elif self._attempt.omits_all_defaults and self._reading.role is not Role.ARGUMENT:
+            # A result does not say what was unset, but a default that fails validation must have been.
+            fields = [field for field in optional if field.is_default(data[field.key])]
+        else:
+            return []
 
+        origins, wanted = {}, []
+        for field in fields:
+            if field.is_default(data[field.key]):
+                is_wanted = self._may_omit_default(field, is_preloaded)
+            elif field.has_validators or self._attempt.omits_all_defaults:
+                origins[field] = field.origin_of(data[field.key], self._reading)
+                is_wanted = self._may_omit(field, origins[field])
+            else:
+                continue  # Nothing but its type is checked, so it can pass as if it were set.
+            if is_wanted:
+                wanted.append(field)
+        omitted = wanted if union is None else self._keeping_the_choice(wanted, data, union)
 
-def _unset_by_class(value: Any) -> Any:
-    """Like unset_fields(), where the sender's hint does not describe the value. The receiver's hint may have models."""
-    if _has_only_scalars(value):
-        return None
-    names = _unset_names(value)
-    fields = fields_as_dict(value)
-    items = fields.items() if fields is not None else enumerate(value) if is_sequence(value) else ()
-    below = {}
-    for step, item in items:
-        if type(item) not in SCALARS and (found := _unset_by_class(item)):
-            below[str(step)] = found
-    if below and is_dict(value):
-        below = dict.fromkeys(map(str, value), _NOTHING) | below
-    return [names, below] if names or below else None
+        restored = [
+            (field, origins.get(field, Origin.DEFAULT))
+            for field in (omitted if unset is None else fields)
+            if _needs_restoring(field, origins.get(field), field in omitted)
+        ]
+        if restored or (omitted and union is not None):
+            self._plans[id(data)] = _Plan(model, omitted, restored)
+            self.unconfirmed += sum(origin is Origin.OTHER for _, origin in restored)
+        some_count_as_set = unset is not None and len(omitted) < len(unset)
+        self.must_restore |= some_count_as_set or bool(self._plans)
+        return omitted
 
+    def _may_omit_default(self, field: ModelField, is_preloaded: Predicate) -> bool:
+        if self._attempt.omits_all_defaults or not field.default_needs_validation:
+            return True
+        # An invalid default that is loaded before pydantic runs would end the call without a further attempt.
+        return any(map(is_preloaded, field.shape.reachable))
 
-def _has_only_scalars(value: Any) -> bool:
-    """Report whether a plain dict or list has only scalars, and so no models. The loop runs in C."""
-    if type(value) is dict:
-        return SCALARS.issuperset(map(type, value.values()))
-    return type(value) is list and SCALARS.issuperset(map(type, value))
+    def _may_omit(self, field: ModelField, origin: Origin) -> bool:
+        if origin is Origin.OTHER:
+            return self._may_recreate and (field.validates_default or self._attempt.omits_generated)
+        if self._attempt.omits_generated or (origin is Origin.DEFAULT and self._attempt.omits_all_defaults):
+            return True
+        return field.has_validators and not self._is_seen_by_other_code(field)
 
+    def _is_seen_by_other_code(self, field: ModelField) -> bool:
+        """Report whether code other than a field's own validators could check its value, or derive one from it."""
+        models = [each for each in self._root.reachable if isinstance(each, Model)]
+        others = (other for model in models for other in model.fields if other is not field)
+        return any(model.sees_all_fields for model in models) or any(other.has_validators for other in others)
 
-def _unset_names(value: Any) -> list[str]:
-    if not hasattr(value, "__pydantic_fields_set__"):
-        return []
-    return sorted(type(value).__pydantic_fields__.keys() - value.__pydantic_fields_set__)
+    def _keeping_the_choice(self, wanted: list[ModelField], data: dict[str, Any], union: Union) -> list[ModelField]:
+        """Return the ``wanted`` fields that pydantic does not need for choosing the union's alternative."""
+        fields = [field for field in wanted if not isinstance(unwrapped(field.shape), Choice)]
+        keys = {field.key for field in fields}
+        rest = {key: item for key, item in data.items() if key not in keys}
+        return fields if self._attempt.omits_all_defaults or len(union.candidates(rest)) == 1 else []
 
+    def restore_unset_fields(self, value: Any, data: Any, may_be_reordered: bool) -> None:
+        """Give each model in a validated value the unset fields that it had at the sender."""
+        if self.must_restore:
+            self._restore(self._root, value, data, may_be_reordered)
+        if self.unconfirmed:
+            raise NotRecreated
 
-def _likeliest(union: Union, data: Any) -> Shape | None:
-    return next(iter(union.candidates(data)), None)
-
-
-def _holder_or_likeliest(union: Union, value: Any) -> Shape | None:
-    return union.alternative_of(value) or _likeliest(union, value)
-
-
-def _have_all_fields_set(shape: Shape, values: Any) -> bool:
-    """Report whether the models in a list are known to have no unset fields. The loops run in C."""
-    model = unwrapped(shape)
-    if not isinstance(model, Model) or not is_model_class(model.cls) or model.keeps_extra_fields:
-        return False
-    if model.forbids_extra_fields:  # its fields are named even if they are set
-        return False
-    if type(values) is not list or not {model.cls}.issuperset(map(type, values)):
-        return False
-    sizes = map(len, map(operator.attrgetter("__pydantic_fields_set__"), values))
-    if not {len(model.fields)}.issuperset(sizes):
-        return False
-    nested = [field for field in model.fields if field.shape.may_have_unset_fields]
-    return all(_have_all_fields_set(each.shape, list(map(operator.attrgetter(each.name), values))) for each in nested)
-
-
-def note_unset(shape: Shape, data: Any, unset: Any, add: abc.Callable[[object, list[str]], None]) -> Any:
-    """Find the dicts that a result of unset_fields() is about, and pass each to ``add`` with its names.
-
-    Return the entries of ``unset`` that match nothing in the data, for mark_unset(), or None.
-    """
-    shape = narrowed(shape, _likeliest, data)
-    if not shape.has_models:
-        return None
-    names, below = _with_root_as_hinted(shape, unset)
-    if names and shape.is_model and isinstance(data, dict):
-        add(data, names)
-        names = []
-
-    rest = {}
-    targets = _targets(shape, shape.data_parts(data), below) if below else {}
-    for name, found in below.items():
-        if name in targets:
-            _, part, item = targets[name]
-            found = note_unset(part, item, found, add)
-        elif _has_stayed_behind(shape, name):
-            continue
-        if found and found != _NOTHING:
-            rest[name] = found
-    return [names, rest] if names or rest else None
-
-
-def mark_unset(shape: Shape, value: Any, unset: Any) -> None:
-    """Mark the unset fields that note_unset() could not place, as when a serializer has changed the data's form."""
-    shape = narrowed(shape, Union.alternative_of, value)
-    if not shape.has_models or value is None:
-        return
-    names, below = _with_root_as_hinted(shape, unset)
-    if shape.is_model:
-        getattr(value, "__pydantic_fields_set__", set()).difference_update(names)
-
-    targets = _targets(shape, list(shape.parts(value)), below, may_use_order=False)
-    for name, found in below.items():
-        if name in targets:
-            step, part, item = targets[name]
+    def _restore(self, shape: Shape, value: Any, data: Any, may_be_reordered: bool) -> None:
+        if not shape.has_models or value is None or isinstance(value, abc.Set):
+            return
+        shape = narrowed(shape, Union.alternative_of, value)
+        if isinstance(shape, Model) and shape.holds(value):
+            self._restore_model(value, data)
+            self._assign(shape, value, data)
+            if not shape.may_have_unset_fields_below:
+                return
+        if isinstance(shape, Root):
+            data = shape.content_of(data, self._notes)
+        if isinstance(shape, Items) and may_be_reordered:
+            data = _in_order_of(value, shape.item, data)
+        sent = _data_by_step(shape, value, data)
+        for step, part, item in shape.parts(value):
             try:
-                mark_unset(part, item, found)
+                if step in sent:
+                    self._restore(part, item, sent[step], may_be_reordered)
             except Mismatch as error:
                 raise error.below(shape.spell(step)) from None
-        elif found != _NOTHING and not shape.is_record:
-            raise Mismatch(
-                f"the caller says that the model at {name!r:.80} has unset fields, but no item is known by that "
-                "name here: send the keys as the hint has them"
-            )
+
+    def _assign(self, model: Model, value: Any, data: Any) -> None:
+        """Give the fields with ``init=False`` the sender's values, as in a plain dataclass."""
+        for field in model.assigned_fields if isinstance(data, dict) else ():
+            if field.key in data:
+                object.__setattr__(value, field.name, field.load(data[field.key], self._reading))
+
+    def _restore_model(self, value: Any, data: Any) -> None:
+        if unset := self._notes.unset(data):
+            value.__pydantic_fields_set__.difference_update(unset)
+        plan = self._plans.get(id(data))
+        if plan is None:
+            return
+        if not plan.model.holds(value):
+            name = plan.model.cls.__name__
+            raise Mismatch(f"without its unset fields, a {name} was taken for a {type(value).__name__}")
+
+        has_unseen_value = False
+        for field, origin in plan.restored:
+            is_replaced = self._restore_field(value, field, origin, data[field.key])
+            has_unseen_value |= is_replaced and origin is Origin.FACTORY and field in plan.omitted
+        if has_unseen_value:
+            plan.model.validate_again(value)
+
+    def _restore_field(self, value: Any, field: ModelField, origin: Origin, item: Any) -> bool:
+        """Give a field the sender's value, and report whether pydantic had made another one."""
+        made = getattr(value, field.name)
+        is_raw = field.has_raw_default and field.is_default(item)
+        sent = field.convert(made if is_raw else field.load_unvalidated(item, self._reading))
+        differs = not are_equal(made, sent)
+
+        if origin is Origin.OTHER:
+            if differs:
+                raise NotRecreated
+            self.unconfirmed -= 1
+        elif origin is Origin.FACTORY and differs and not field.shape.is_opaque:  # Loading has validated an opaque one.
+            try:
+                field.convert.check_constraints(sent)
+            except ValueError as error:
+                raise Mismatch(explained(error).args[0], f".{field.name}") from None
+        object.__setattr__(value, field.name, sent)
+        return differs
 
 
-def _with_root_as_hinted(shape: Shape, unset: Any) -> Any:
-    """Add or remove the "root" level of ``unset``, if only one of sender and receiver has a RootModel."""
-    _, below = unset
-    if shape.is_root:
-        return unset if "root" in below else [[], {"root": unset}]
-    return below["root"] if isinstance(shape, Items | Row) and "root" in below else unset
+def _needs_restoring(field: ModelField, origin: Origin | None, is_omitted: bool) -> bool:
+    """Report whether pydantic may give an unset field another value than it is to have.
+
+    ``origin`` is None if the data is just that of the default, or if the field has nothing that could change it.
+    """
+    if origin is Origin.OTHER:
+        return is_omitted
+    if origin is not None:
+        return is_omitted or field.has_validators
+    # The validators of a field may convert its raw default, but must not change any other.
+    return is_omitted if field.has_raw_default else field.has_validators and not is_omitted
 
 
-def _targets(shape: Shape, parts: list[Part], names: Collection[str], may_use_order: bool = True) -> dict[str, Part]:
-    """Return the parts that the sender means by some names."""
-    found = {str(shape.key_of(part[0])): part for part in parts}
-    if all(name in found for name in names):
+def _data_by_step(shape: Shape, value: Any, data: Any) -> dict[Step, Any]:
+    """Return the data from which each part of a validated value has come."""
+    if not (isinstance(shape, Entries) and isinstance(value, abc.Mapping) and isinstance(data, dict)):
+        return {step: item for step, _, item in shape.data_parts(data)}
+
+    # Validation may have changed keys, as it does with the case of an address. Their models are found as in a list.
+    unclaimed = {shape.name_of(key): item for key, item in data.items()}
+    if len(unclaimed) < len(data):
+        unclaimed = {str(key): item for key, item in data.items()}
+    found = {key: unclaimed.pop(str(key)) for key in value if str(key) in unclaimed}
+    changed = [key for key in value if key not in found]
+    if not changed or not unclaimed:
         return found
-    if isinstance(shape, Record):  # the sender may have had a dict with aliases
-        by_name = {part[0]: part for part in parts}
-        return {key: by_name[field.name] for key, field in shape.by_key.items() if field.name in by_name} | found
-    if not isinstance(shape, Entries):
-        return found
-    if may_use_order and len(parts) == len(names):
-        return dict(zip(names, parts, strict=True))
-    return {shape.name_of(part[0]): part for part in parts} | found
+    items = _in_order_of([value[key] for key in changed], shape.item, list(unclaimed.values()))
+    if len(items) != len(changed):
+        raise Mismatch("validation has changed both keys and models, so it is unknown which fields were unset")
+    return found | dict(zip(changed, items, strict=True))
 
 
-def _has_stayed_behind(shape: Shape, name: str) -> bool:
-    """Report whether a part that the data lacks has not been sent in any form."""
-    if isinstance(shape, Items):
-        return name.isdecimal()  # a serializer has filtered the list
-    if not isinstance(shape, Record):
-        return False
-    field = next((field for field in shape.fields if field.name == name), None)
-    if field is not None and not field.travels:
-        return True
-    gets_default = field is None or not field.is_required
-    return gets_default and not getattr(shape, "has_own_form", False)
+def _in_order_of(values: Any, item: Shape, data: Any) -> Any:
+    """Return the data of a list of records in the order of their values, which a validator may have sorted or filtered.
+
+    Records are matched by the values of their fields. Equal records are assumed to have kept their order.
+    """
+    if not isinstance(data, list) or not isinstance(values, abc.Sequence):
+        return data
+    records = [each for each in leaves_of_union(item) if isinstance(each, Record)]
+    flat = [field for record in records for field in record.fields if field.travels and not field.shape.has_records]
+    flat = [field for field in flat if field.is_in_init]
+    for fields in ([each for each in flat if not each.factory], [each for each in flat if each.is_required]):
+        by_fields = collections.defaultdict(list)
+        for each in reversed(data):
+            given = each if isinstance(each, dict) else {}
+            by_fields[tuple(_likeness(field, given.get(field.key)) for field in fields)].append(each)
+        with contextlib.suppress(IndexError, Mismatch):  # a validator has changed those fields
+            keys = (tuple(_likeness(field, _dump_of(field, each)) for field in fields) for each in values)
+            return [by_fields[key].pop() for key in keys]
+    return data
+
+
+def _likeness(field: Field, data: object) -> str:
+    """Return a text by which to pair the data of a field. A Windows path may have come with either separator."""
+    return repr(data).replace(r"\\", "/") if field.shape.has_paths else repr(data)
+
+
+def _dump_of(field: Field, record: object) -> Any:
+    value = getattr(record, field.name, None)
+    return None if value is None else field.shape.dump(value, Writing(DUMPER))

@@ -16,11 +16,15 @@ from .._shapes._plain import FOR_HTTP, SCALARS, in_lists_and_seconds, is_model_c
 from .._shapes._records import Record
 from .._shapes._shape import Fits, Mismatch, Reading, Role, Shape, Wrapper, Writing
 from .._shapes._unions import Union
+from ._attempts import CONVERTING, FIRST, LAX, WITHOUT_GENERATED, Attempt
+from ._cutting import copied
 from ._fields import check_version
 from ._masks import has_json_serializer
-from ._models import Model, ModelField, details, explained
+from ._model_field import ModelField
+from ._models import Model, details, explained
 from ._preparation import Preparation
 from ._serializing import DUMPER, serialize
+from ._unset import UnsetFields
 
 # pydantic's names for the errors by which a strict field refuses plain data of another type.
 _STRICT_REFUSALS = frozenset({"bool_type", "bytes_type", "float_type", "int_type", "string_type"})
@@ -145,41 +149,68 @@ class Validated(Wrapper):
         return {"by_name": True, "by_alias": not has_ambiguous_alias}
 
     @functools.cached_property
-    def _may_reorder(self) -> bool:
-        """Whether application code runs in the validation, which may sort or filter a list."""
+    def _runs_application_code(self) -> bool:
+        """Whether application code runs in the validation, which may change its input, or sort or filter a list."""
         records = [each for each in self.reachable if isinstance(each, Record)]
         hooks = (getattr(each, "sees_all_fields", hasattr(each.cls, "__post_init__")) for each in records)
-        return self.has_code or any(hooks)
+        return self.has_code or self.validates_itself or any(hooks)
 
     def _validate(self, validate: Callable[..., Any], shape: Shape, data: Any, reading: Reading) -> Any:
-        """Try the data nearly as it came, then with all forms of the wire converted, and then without strictness."""
-
-        def attempt(preparation: Preparation, **options: bool) -> Any:
-            value = validate(preparation.input_of(data), **options)
-            preparation.restore_unset_fields(shape, value, data, self._may_reorder)
-            return value
-
+        """Make the attempts that _attempts.py lists. If all fail, raise the error of the first."""
+        run = functools.partial(self._run, validate, shape, data, reading)
         try:
-            return attempt(Preparation(shape, reading))
+            return run(FIRST)
         except Mismatch:
             raise
         except Exception as error:  # noqa: BLE001 - validators raise all kinds
             first_error = error
 
-        try:
-            return attempt(Preparation(shape, reading, is_thorough=True))
-        except Exception as error:  # noqa: BLE001
-            kinds = {each["type"] for each in details(error)}
-            has_wrong_number = any(isinstance(each["input"], int | float) for each in details(error))
-
-        # Retry without strictness if the sender is not at fault: strict mode may want an instance of a class that has
-        # no shape, or a validator may want text.
-        wants_instance = not kinds or any(kind.endswith("_type") or kind == "is_instance_of" for kind in kinds)
-        is_senders_fault = bool(kinds & _STRICT_REFUSALS) or (has_wrong_number and not self.has_serializers)
-        if wants_instance and not is_senders_fault:
+        if reading.notes.has_unset_fields:  # Otherwise this attempt is the same as the next.
             with contextlib.suppress(Exception):
-                return attempt(Preparation(shape, reading, converts_strict_models=False), strict=False)
+                return run(CONVERTING)
+        try:
+            return run(WITHOUT_GENERATED)
+        except Exception as error:  # noqa: BLE001
+            faults = details(error)
+        if self._is_too_strict(faults):
+            with contextlib.suppress(Exception):
+                return run(LAX)
         raise explained(first_error)
+
+    def _is_too_strict(self, faults: list[Any]) -> bool:
+        """Report whether strictness may have refused data that its sender could not have written otherwise.
+
+        Strict mode may want an instance of a class that has no shape, or a validator may want text.
+        """
+        kinds = {each["type"] for each in faults}
+        wants_instance = not kinds or any(kind.endswith("_type") or kind == "is_instance_of" for kind in kinds)
+        # In a union such as ``Order | int``, the int refuses the dict of each Order, which is nobody's fault.
+        of_scalars = [each for each in faults if not isinstance(each["input"], dict)]
+        has_wrong_type = any(each["type"] in _STRICT_REFUSALS for each in of_scalars)
+        has_wrong_number = any(isinstance(each["input"], int | float) for each in faults) and not self.has_serializers
+        return wants_instance and not has_wrong_type and not has_wrong_number
+
+    def _run(
+        self,
+        validate: Callable[..., Any],
+        shape: Shape,
+        data: Any,
+        reading: Reading,
+        attempt: Attempt,
+        may_recreate: bool = True,
+    ) -> Any:
+        unset = UnsetFields(shape, reading, attempt, may_recreate)
+        try:
+            given = Preparation(shape, reading, attempt, unset).input_of(data)
+            if self._runs_application_code:
+                given = copied(given)
+            value = validate(given, strict=False) if attempt.is_lax else validate(given)
+            unset.restore_unset_fields(value, data, self._runs_application_code)
+            return value
+        except Exception:
+            if not unset.unconfirmed:
+                raise
+        return self._run(validate, shape, data, reading, attempt, may_recreate=False)
 
 
 class Checked(Wrapper):

@@ -29,7 +29,14 @@ def collected(value: Any, writing: Writing) -> Any:
     if type(value) in ARRAYS or not writing.drops_unhinted_fields or not isinstance(value, abc.Iterable):
         return value
     has_a_form = isinstance(value, (abc.Sequence, abc.Set, abc.Mapping, *FLAT)) or is_record_class(type(value))
-    return value if has_a_form else list(value)
+    if has_a_form:
+        return value
+    if writing.collected is None:
+        return list(value)
+    if id(value) not in writing.collected:
+        writing.collected[id(value)] = value, list(value)
+    _, items = writing.collected[id(value)]
+    return items
 
 
 def like(value: object, items: list[Any]) -> Sequence[Any]:

@@ -11,6 +11,7 @@ import decimal
 import enum
 import uuid
 import zlib
+from collections import abc
 from typing import Any
 
 import msgspec
@@ -95,7 +96,7 @@ class OnePass:
         """Like unpack, for plain data, whose keys take the place of the fingerprint."""
         try:
             return msgspec.convert(data, self._hint) if have_exact_keys(self._shape, (data,)) else msgspec.NODEFAULT
-        except msgspec.ValidationError:
+        except (msgspec.ValidationError, UnicodeEncodeError):
             return msgspec.NODEFAULT
 
 
@@ -115,7 +116,7 @@ def _is_suitable(shape: Any) -> bool:
     if kind is Leaf:
         return issubclass(shape.cls, _LEAVES)
     if kind is Items:
-        return shape.make is list
+        return shape.make is list and shape.cls is not abc.Iterable  # msgspec leaves the items of an Iterable alone.
     if kind is Entries:
         return shape.make is dict and is_leaf_of(shape.key, str, int)
     if kind is Union:

@@ -108,6 +108,8 @@ class Writing:
     """Whether pydantic has dumped the value already, so that its serializers must not run again."""
     converts_numbers: bool = False
     """Whether a Decimal becomes the float or the int that its hint names."""
+    collected: dict[int, tuple[object, list[Any]]] | None = None
+    """While a union tries its alternatives, each lazy result that one has used up, and its items, by its id()."""
 
 
 @dataclass

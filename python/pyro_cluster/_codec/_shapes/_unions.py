@@ -1,9 +1,32 @@
-"""The shape of a union."""
+"""The shape of a union.
+
+A sender chooses an alternative by the *value*, and a receiver by the plain *data*. Each takes the first step that
+gives an answer. The steps break ties differently, and programs rely on that, so they are not merged.
+
+The sender, in dump():
+
+1. alternative_of(value) finds the alternative that has the value's class, or its nearest base.
+2. _dump_as_nearest(value) takes a result of no such class, such as a dict or a row. It dumps the value as each
+   alternative that with_tags_of() leaves, and chooses the dump that fits best.
+
+The receiver, in load(), and when it prepares data for pydantic:
+
+1. named(data) goes by the class names that a sender without hints has written.
+2. candidates(data) returns the alternatives to try, from the first of these that decides:
+   a. sole_candidate(data) looks only at the top level: the data's type, its tags and its keys.
+   b. with_tags_of(data) looks only at tags. It takes values too.
+   c. matching(data) ranks the alternatives by how well all of the data fits.
+
+A *tag* is a field that allows only certain literals. A union *is ambiguous* if one alternative may take the data of
+another. Its sender then loads the data on trial, unless sole_candidate() decides, and refuses a value that would
+arrive as another class.
+"""
 
 from __future__ import annotations
 
 import collections
 import contextlib
+import dataclasses
 import datetime
 import enum
 import functools
@@ -122,7 +145,11 @@ class Union(Shape):
 
     @functools.cached_property
     def _candidates_by_type(self) -> dict[type, list[tuple[Shape, set[str]]]]:
-        """For lists, dicts and texts, the alternatives that may take them, each with the keys that it needs."""
+        """For lists, dicts and texts, the alternatives that may take them, each with the keys that it needs.
+
+        For ``Card | list[int] | date``, where a Card requires a number, it is
+        ``{dict: [(Card, {"number"})], list: [(list[int], set())], str: [(date, set())]}``.
+        """
         if not self._are_as_declared:
             return {}
         # pydantic could coerce a Decimal's string to a number, but not the string of a date, a time or a UUID.
@@ -219,6 +246,9 @@ class Union(Shape):
         """Raise Mismatch if a subclass omits or changes the tag of its hinted class.
 
         Nothing else would notice, because models with distinct tags skip the trial validation.
+
+        For ``Card | Bank`` with the tag ``kind``, take a ``GiftCard(Card)``. The data ``{"kind": "card"}`` passes. With
+        ``kind="bank"``, or if the GiftCard excludes its kind, the receiver might make a Bank, so this raises.
         """
         relies_on_tags = self.is_lax and bool(self._by_tag)
         is_subclass = is_record_class(type(value)) and type(value) not in self.by_class
@@ -245,6 +275,8 @@ class Union(Shape):
         possible = self.with_tags_of(value)
         if len(possible) == 1:
             return possible[0].dump(value, writing)
+        if writing.collected is None:
+            writing = dataclasses.replace(writing, collected={})
         dumps = []
         for each in possible:
             with contextlib.suppress(Mismatch):

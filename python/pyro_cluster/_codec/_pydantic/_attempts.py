@@ -1,0 +1,36 @@
+"""The attempts by which pydantic validates received data. The first that succeeds counts.
+
+Each attempt starts from the data as it came. They differ in what they convert beforehand, since a strict field refuses
+a date as text, and in the unset fields that they omit, since pydantic validates no default.
+
+    attempt            converts       omits                    it is needed for
+    FIRST              strict models  what is safe to omit     nearly all values
+    CONVERTING         everything     all defaults             Field(strict=True), or Go's nil for a map
+    WITHOUT_GENERATED  everything     factories' values too    a validator that counts the fields that are set
+    LAX                nothing        what is safe to omit     a strict field whose class has no shape
+
+CONVERTING comes before WITHOUT_GENERATED, so that a validator derives a link from the sender's id, and not from a new
+one. No attempt omits any other value and then restores it unchecked.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+
+
+@dataclasses.dataclass(frozen=True)
+class Attempt:
+    converts_everything: bool = False
+    """Whether all data gets its hinted class before pydantic sees it, and not only that of strict models."""
+    is_lax: bool = False
+    """Whether strict fields are validated like others."""
+    omits_all_defaults: bool = False
+    """Whether a default is omitted even if pydantic would need it, to convert it or to choose within a union."""
+    omits_generated: bool = False
+    """Whether a value from a factory is omitted even if a validator could derive something from it."""
+
+
+FIRST = Attempt()
+CONVERTING = Attempt(converts_everything=True, omits_all_defaults=True)
+WITHOUT_GENERATED = Attempt(converts_everything=True, omits_all_defaults=True, omits_generated=True)
+LAX = Attempt(is_lax=True)

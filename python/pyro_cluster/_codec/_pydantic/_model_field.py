@@ -1,0 +1,123 @@
+"""A field of a pydantic model or dataclass, and what it knows about its default."""
+
+from __future__ import annotations
+
+import collections
+import dataclasses
+import functools
+from typing import Any
+
+from .._shapes._containers import ARRAYS
+from .._shapes._paths import dump_with_slashes
+from .._shapes._plain import SCALARS
+from .._shapes._records import MISSING, Field
+from .._shapes._shape import Mismatch, Reading, Shape, Wrapper, Writing
+from ._defaults import Conversion, Origin, are_equal
+from ._serializing import DUMPER
+
+_STABLE_FACTORIES = (list, dict, set, frozenset, tuple, str, bytes, int, float, bool)
+
+
+@dataclasses.dataclass(eq=False)
+class ModelField(Field):
+    has_validators: bool = False
+    has_serializer: bool = False
+    """Whether a method of the model serializes it."""
+    is_sent_whole: bool = False
+    may_be_excluded: bool = False
+    runs_code: bool = False
+    """Whether one of its validators is a function, and no mere constraint."""
+    validates_default: bool = False
+    convert: Conversion = dataclasses.field(kw_only=True)
+
+    @functools.cached_property
+    def may_pass_records_on(self) -> bool:
+        """Whether a custom serializer gets records, in which case pydantic does not filter out undeclared fields."""
+        return self.shape.is_opaque and self.shape.has_records and not self.is_sent_whole
+
+    @property
+    def _stable_default(self) -> Any:
+        return self.factory() if self.factory in _STABLE_FACTORIES and self.factory else self.default
+
+    @functools.cached_property
+    def has_raw_default(self) -> bool:
+        """Whether validation would convert or refuse the default, as for ``discount: Decimal = 0``."""
+        return self._stable_default is not MISSING and not self.convert.keeps(self._stable_default)
+
+    @functools.cached_property
+    def default_needs_validation(self) -> bool:
+        """Whether only pydantic can finish its default, by the field's validators or within a nested model."""
+        if self.has_raw_default:
+            default = self._stable_default
+            is_convertible = self.convert(default) is not default
+            return self.reads_input or self.shape.is_opaque or (is_convertible and self.runs_code)
+        models: list[Any] = [each for each in self.shape.reachable if each.is_model] if self._default_data else []
+        return any(field.has_raw_default for model in models for field in model.fields)
+
+    @functools.cached_property
+    def _default_data(self) -> Any:
+        default = self._stable_default
+        try:
+            return default if default is MISSING else self.shape.dump(default, Writing(DUMPER))
+        except Mismatch:
+            return MISSING
+
+    @functools.cached_property
+    def _default_forms(self) -> list[Any]:
+        """The data that stands for the default. Releases up to 0.6 send a Windows path with its backslashes."""
+        if self._default_data is MISSING or not self.shape.has_paths:
+            return [self._default_data]
+        return [self._default_data, dump_with_slashes(self.shape, self._stable_default, Writing(DUMPER))]
+
+    def has_default_in(self, model: object) -> bool:
+        return are_equal(getattr(model, self.name, None), self._stable_default)
+
+    def is_default(self, data: object) -> bool:
+        """Report whether plain data is the default, so that pydantic would make the same value without it."""
+        for default in self._default_forms:
+            is_equal = type(data) is type(default) and bool(data == default)
+            if is_equal and (type(data) in SCALARS or repr(data) == repr(default)):  # [True] equals [1]
+                return True
+        return False
+
+    def origin_of(self, data: object, reading: Reading) -> Origin:
+        """Return where the data of an unset field comes from. Unlike is_default(), it knows a default in any form."""
+        default = self._stable_default
+        if default is MISSING:
+            # Only a value with parts can have been changed in place. For any other, two equal results of the factory
+            # would prove nothing, since it may read a clock or the name of its host.
+            has_parts = isinstance(data, (dict, *ARRAYS))
+            default = self._fixed_result_of_factory if has_parts else MISSING
+        if default is MISSING:
+            return Origin.FACTORY
+
+        is_empty = default is None or (isinstance(default, (dict, *ARRAYS)) and not default)
+        if is_empty and self.shape.has_models and data:
+            return Origin.OTHER  # To load the data would validate each level of a tree twice as often as the last.
+        try:
+            sent = self.load_unvalidated(data, reading)
+        except Mismatch:
+            return Origin.OTHER
+        is_default = are_equal(sent, default) or are_equal(self.convert(sent), self.convert(default))
+        return Origin.DEFAULT if is_default else Origin.OTHER
+
+    @functools.cached_property
+    def _fixed_result_of_factory(self) -> Any:
+        """The default of a factory such as ``lambda: ["user"]``, or MISSING if its results vary."""
+        assert self.factory
+        try:
+            first, second = self.factory(), self.factory()
+        except Exception:  # noqa: BLE001 - a factory may need the other fields, or something that only the sender has
+            return MISSING
+        return first if are_equal(first, second) else MISSING
+
+    def load_unvalidated(self, data: object, reading: Reading) -> Any:
+        """Give plain data its class, without the validators and constraints of the field."""
+        shape = self.shape
+        while isinstance(shape, Wrapper) and not shape.is_opaque and not _is_made_by_pydantic(shape.inner):
+            shape = shape.inner
+        return dataclasses.replace(self, shape=shape).load(data, reading)
+
+
+def _is_made_by_pydantic(shape: Shape) -> bool:
+    return shape.is_model or shape.is_root or getattr(shape, "cls", None) is collections.defaultdict
