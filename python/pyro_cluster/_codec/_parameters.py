@@ -16,7 +16,6 @@ from typing import Any
 
 from .._errors import InvalidArgument
 from ._hints import Hint
-from ._plain_defaults import SignatureWithMarkers
 from ._shapes._plain import SCALARS
 
 ANY = Hint(Any, "argument")
@@ -144,9 +143,7 @@ class Parameters:
 
 def is_decorated(method: Any) -> bool:
     """Report whether a method's signature is that of a wrapped function, and not the one that callers see."""
-    # functools.wraps copies the signature that keeps a function's markers, which says nothing about the wrapper.
-    declares_signature = hasattr(method, "__signature__") and type(method.__signature__) is not SignatureWithMarkers
-    return hasattr(method, "__wrapped__") and not declares_signature
+    return hasattr(method, "__wrapped__") and not hasattr(method, "__signature__")
 
 
 def parameters_of_wrapper(method: Any, parameters: Sequence[Parameter]) -> list[Parameter]:
@@ -233,6 +230,8 @@ def _call_converted(
             bound.arguments[name] = tuple(convert(name, each) for each in value)
         elif kind is Parameter.VAR_KEYWORD:
             bound.arguments[name] = {key: convert(name, each) for key, each in value.items()}
+        elif name in defaults and value is signature.parameters[name].default:  # A decorator has filled the marker in.
+            bound.arguments[name] = defaults[name]()
         else:
             bound.arguments[name] = convert(name, value)
     for name in defaults.keys() & (signature.parameters.keys() - bound.arguments.keys()):

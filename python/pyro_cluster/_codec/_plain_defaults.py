@@ -1,24 +1,20 @@
 """Lets ``force: bool = Field(False)`` mean False in the calls that do not come over the network.
 
-Python would pass the marker itself, which is true. So the function gets the plain value as its default. The marker
-stays in the function's ``__signature__``, where remote calls and frameworks such as FastAPI look for it.
+Python passes the marker itself, which is true. The marker must stay the default, where decorators and frameworks such as
+FastAPI look for it. So it is replaced by its value just before the body runs, anew in each call.
 """
 
 from __future__ import annotations
 
 import contextlib
-import inspect
+import functools
 import sys
 import types
+from collections.abc import Callable
 from typing import Any
 
 from ._shapes._markers import is_field
-
-
-class SignatureWithMarkers(inspect.Signature):
-    """The signature of a function as it was written. Its class tells it from one that a decorator has declared."""
-
-    __slots__ = ()
+from ._wrapping import is_wrapped, wrap_body
 
 
 def use_plain_defaults(cls: type) -> None:
@@ -66,29 +62,26 @@ def _unwrap(member: Any) -> Any:
 def _replace_markers(function: Any) -> None:
     if type(function) is not types.FunctionType:
         return
-    by_position = function.__defaults__ or ()
-    by_keyword = function.__kwdefaults__ or {}
-    if not any(map(_has_plain_default, [*by_position, *by_keyword.values()])):
-        return
-
-    vars(function).setdefault("__signature__", _signature_of(function))
-    function.__defaults__ = tuple(map(_plain, by_position)) or None
-    function.__kwdefaults__ = {name: _plain(default) for name, default in by_keyword.items()} or None
+    defaults = [*(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values()]
+    markers = [default for default in defaults if _has_value(default)]
+    if markers and not is_wrapped(function):
+        wrap_body(function, functools.partial(_with_values, markers))
 
 
-def _signature_of(function: types.FunctionType) -> inspect.Signature:
-    if sys.version_info >= (3, 14):
-        import annotationlib
-
-        # A hint may name a class that does not exist yet, such as the one that is being defined.
-        return SignatureWithMarkers.from_callable(function, annotation_format=annotationlib.Format.FORWARDREF)
-    return SignatureWithMarkers.from_callable(function)
+def _has_value(default: Any) -> bool:
+    if not is_field(default) or default.is_required():
+        return False
+    return not getattr(default, "default_factory_takes_validated_data", False)
 
 
-def _has_plain_default(default: Any) -> bool:
-    return is_field(default) and not default.is_required() and default.default_factory is None
+def _with_values(markers: list[Any], body: Callable[..., Any]) -> Callable[..., Any]:
+    def value_of(argument: Any) -> Any:
+        for marker in markers:
+            if argument is marker:
+                return marker.get_default(call_default_factory=True)  # pydantic copies a mutable default.
+        return argument
 
+    def call_with_values(*args: Any, **kwargs: Any) -> Any:
+        return body(*map(value_of, args), **{name: value_of(argument) for name, argument in kwargs.items()})
 
-def _plain(default: Any) -> Any:
-    """Return a marker's value. pydantic copies it if mutable, so local calls cannot change remote calls' default."""
-    return default.get_default() if _has_plain_default(default) else default
+    return call_with_values

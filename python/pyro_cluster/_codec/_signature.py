@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import functools
-import inspect
-import typing
 from collections.abc import Mapping, Sequence
 from inspect import Parameter
 from typing import Any
@@ -12,25 +10,22 @@ from typing import Any
 from Pyro5.callcontext import current_context
 
 from .._errors import InvalidArgument
-from . import _annotations, _pydantic
+from . import _annotations
 from ._arguments import Arguments, encode_unset, split
 from ._notes import Notes
 from ._parameters import (
+    Pairing,
     Parameters,
-    is_decorated,
     names_own_arguments,
-    parameters_of_wrapper,
     watching,
 )
 from ._results import Result
-from ._shapes._generics import bindings_by_base, substitute, type_parameters
-from ._shapes._markers import is_marker
 from ._shapes._plain import SCALARS
+from ._shapes._records import log
 from ._shapes._shape import Role
 from ._values import SERPENT, UNREADABLE_RESULT
 
 _PASS_BY_KEYWORD = " (if a decorator supplies that parameter, pass the arguments by keyword)"
-_PROPERTY = Parameter("property", Parameter.POSITIONAL_ONLY)  # A property's name is sent as the first argument.
 
 
 class Signature:
@@ -117,112 +112,50 @@ class Signature:
         # that only pydantic knows. Earlier releases assumed that the decorator supplies such a parameter.
         may_try_others = watched or any(hint.is_left_to_pydantic for hint in pairings[0].hints)
         likely = parameters.likely(pairings, args) if may_try_others else pairings[:1]
-        errors = []
-        for pairing in likely:
-            try:
-                args, kwargs = arguments.load(pairing.hints)
-                break
-            except InvalidArgument as error:
-                errors.append(error)
-        else:
-            is_certain = not parameters.is_decorated or (len(pairings) == 1 and not watched)
-            raise arguments.refusal(errors[0], "" if is_certain else _PASS_BY_KEYWORD)
+        is_certain = not parameters.is_decorated or (len(pairings) == 1 and not watched)
+        pairing, args, kwargs = _load_by_first(likely, arguments, "" if is_certain else _PASS_BY_KEYWORD)
         if watched:
             return watched(*args, **kwargs)
         omitted = {name: default() for name, default in defaults.items() if parameters.lacks(name, pairing)}
         return member(*args, **kwargs, **omitted)
 
 
-def signatures_of(
-    cls: type, methods: Mapping[str, Any], properties: Mapping[str, Any]
-) -> dict[tuple[str, str], Signature]:
-    """Return the signatures, keyed by the request's method and the name of the method or property."""
-    found = {}
-    for name in *methods, *properties:
+class ForwardingSignature(Signature):
+    """The signature of a base's method, for an override that takes only ``*args`` and ``**kwargs``.
+
+    Like a decorator, the override may take further arguments and supply missing ones. So no default is filled in.
+    """
+
+    _has_warned = False
+
+    def _call(self, member: Any, args: Sequence[Any], kwargs: Mapping[str, Any], notes: Notes) -> Any:
+        pairings = self._parameters.pairings(len(args), kwargs)
+        # If no argument is missing, another pairing would only let a wrong argument pass.
+        likely = self._parameters.likely(pairings, args) if pairings[0].mismatches else pairings[:1]
+        advice = _PASS_BY_KEYWORD.replace("a decorator", "the override") if len(pairings) > 1 else ""
+        _, args, kwargs = _load_by_first(likely, Arguments(self._name, args, kwargs, notes), advice)
+        return member(*args, **kwargs)
+
+    def serve(self, obj: object, args: Sequence[Any], kwargs: Mapping[str, Any], notes: Notes | None) -> Any:
+        if not self._has_warned:
+            self._has_warned = True
+            log.warning(
+                "%s.%s takes only *args and **kwargs, so the hints of the method that it overrides apply. It gets "
+                "converted values, where releases up to 0.7 gave it plain data. Name its parameters to silence this",
+                type(obj).__qualname__,
+                self._name,
+            )
+        return super().serve(obj, args, kwargs, notes)
+
+
+def _load_by_first(
+    pairings: list[Pairing], arguments: Arguments, advice: str
+) -> tuple[Pairing, tuple[Any, ...], Mapping[str, Any]]:
+    """Return the first pairing whose hints take the arguments, and the converted args and kwargs."""
+    errors = []
+    for pairing in pairings:
         try:
-            if name in methods:
-                found[name, name] = _method_signature(cls, name)
-                continue
-            hint, assigned = _describe_property(cls, name)
-            yields = _is_generator(getattr(properties[name], "fget", None))
-            found["__getattr__", name] = Signature(name, [_PROPERTY], {"return": hint}, getattr, is_generator=yields)
-            value = Parameter("value", Parameter.POSITIONAL_ONLY)
-            found["__setattr__", name] = Signature(name, [_PROPERTY, value], {"value": assigned}, setattr)
-        except NameError as error:
-            raise NameError(f"{cls.__qualname__}.{name}: its type hints must exist at run time: {error}") from None
-        except (TypeError, ValueError) as error:
-            raise TypeError(f"{cls.__qualname__}.{name}: {error}") from None
-    return found
-
-
-def _method_signature(cls: type, name: str) -> Signature:
-    method = getattr(cls, name)
-    parameters, hints = _describe_method(cls, name)
-    applies_markers_itself = _pydantic.validates_calls(method)
-    markers = {each.name: each.default for each in parameters if is_marker(each.default) and not applies_markers_itself}
-    signature = functools.partial(Signature, name, hints=hints, markers=markers, is_generator=_is_generator(method))
-    if not is_decorated(method):
-        return signature(parameters)
-    is_static = isinstance(inspect.getattr_static(cls, name), staticmethod)
-    named_by_wrapper = [] if is_static else parameters_of_wrapper(method, parameters)
-    return signature(named_by_wrapper or parameters, is_decorated=not named_by_wrapper)
-
-
-def _is_generator(function: Any) -> bool:
-    """Report whether a function, or any function that it wraps, is a generator."""
-    if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
-        return True
-    return hasattr(function, "__wrapped__") and _is_generator(function.__wrapped__)
-
-
-def _describe_property(cls: type, name: str) -> tuple[Any, Any]:
-    """Return the hints for reading and for setting. Each comes from the nearest class that has one."""
-    read, assigned = [], []
-    for base in cls.__mro__:
-        member = vars(base).get(name)
-        getter = member.func if isinstance(member, functools.cached_property) else getattr(member, "fget", None)
-        if getter and "return" in (hints := _hints(cls, base, getter)):
-            read.append(hints["return"])
-        if setter := getattr(member, "fset", None):
-            assigned += [hint for key, hint in _hints(cls, base, setter).items() if key != "return"][-1:]
-        if read:
-            break
-    return [*read, Any][0], [*assigned, *read, Any][0]
-
-
-def _renames(old: Any, new: Any) -> dict[str, str]:
-    """Return the positional parameters that an override calls by other names."""
-    before, now = inspect.signature(old).parameters, inspect.signature(new).parameters
-    pairs = zip(before.values(), now.values(), strict=False)
-    return {
-        a.name: b.name
-        for a, b in pairs
-        if max(a.kind, b.kind) <= Parameter.POSITIONAL_OR_KEYWORD and a.name not in now and b.name not in before
-    }
-
-
-def _describe_method(cls: type, name: str) -> tuple[list[Parameter], dict[str, Any]]:
-    """Return a method's parameters and hints. An override inherits missing hints from its bases, such as a Protocol."""
-    method = getattr(cls, name)
-    parameters = list(inspect.signature(method).parameters.values())
-    has_self = not inspect.ismethod(method) and not isinstance(inspect.getattr_static(cls, name), staticmethod)
-    if has_self and parameters and parameters[0].kind is not Parameter.VAR_POSITIONAL:
-        del parameters[0]
-    hints: dict[str, Any] = {}
-    for base in cls.__mro__:
-        if name in vars(base) and callable(version := getattr(base, name)):
-            own = _hints(cls, base, version)
-            renamed = _renames(version, method) if own else {}
-            hints = {renamed.get(key, key): hint for key, hint in own.items()} | hints
-            if "return" in hints and all(parameter.name in hints for parameter in parameters):
-                break
-    return parameters, hints
-
-
-def _hints(cls: type, owner: type, function: Any) -> dict[str, Any]:
-    """Return the hints of a function of a base, with the type arguments that the class has given that base."""
-    nested = {name: each for base in cls.__mro__[::-1] for name, each in vars(base).items() if isinstance(each, type)}
-    names = nested | type_parameters(owner, inspect.unwrap(function))
-    bound = bindings_by_base(cls).get(owner, {})
-    hints = typing.get_type_hints(function, localns=names, include_extras=True)
-    return {name: substitute(hint, bound) for name, hint in hints.items()}
+            return pairing, *arguments.load(pairing.hints)
+        except InvalidArgument as error:
+            errors.append(error)
+    raise arguments.refusal(errors[0], advice)

@@ -14,9 +14,10 @@ from typing import Any, TypeAlias, TypeVar
 import Pyro5.errors
 import Pyro5.server
 
+from .._codec._members import signatures_of
 from .._codec._notes import Notes
 from .._codec._plain_defaults import use_plain_defaults, use_plain_defaults_in_subclasses
-from .._codec._signature import Signature, signatures_of
+from .._codec._signature import Signature
 from ._atomic import atomic_requests
 
 T = TypeVar("T", bound=type)

@@ -8,10 +8,12 @@ import typing
 import uuid
 from decimal import Decimal
 
+import prometheus_client
 import pydantic
 import pyro_cluster as pc
 import pytest
 from pydantic import Field
+from pyro_cluster._server._expose import Interface
 
 
 def with_session(method):
@@ -212,3 +214,123 @@ def test_a_lazy_descriptor_in_the_class_body_is_asked_nothing():
 
     assert Branch().withdraw() is False
     assert "__wrapped__" not in asked
+
+
+def filling_in(method):
+    @functools.wraps(method)
+    def wrapper(*args, **kwargs):
+        call = inspect.signature(method).bind(*args, **kwargs)
+        call.apply_defaults()
+        return method(*call.args, **call.kwargs)
+
+    return wrapper
+
+
+def reading_the_marker(method):
+    @functools.wraps(method)
+    def wrapper(self, **kwargs):
+        assert method.__kwdefaults__["force"].default is False
+        return method(self, **kwargs)
+
+    return wrapper
+
+
+class Hiding:
+    """A decorator that keeps its function where nobody could replace it."""
+
+    def __init__(self, method):
+        functools.update_wrapper(self, method)
+        self._calls = [functools.partial(method)]
+
+    def __get__(self, instance, owner):
+        return self if instance is None else functools.partial(self, instance)
+
+    def __call__(self, *args, **kwargs):
+        return self._calls[0](*args, **kwargs)
+
+
+timed = prometheus_client.Summary("seconds", "Duration.", registry=None).time()
+
+
+def call_as_server(obj, method):
+    _, run = Interface.of(type(obj)).operation(method, (), {})
+    return run(obj)
+
+
+@pytest.mark.parametrize(
+    "decorate", [lambda method: method, filling_in, reading_the_marker, Hiding, timed, functools.lru_cache(maxsize=0)]
+)
+def test_a_default_is_fresh_behind_any_decorator(decorate):
+    empty, new = Field([]), Field(default_factory=list)
+
+    @pc.typed
+    class Bank:
+        @decorate
+        def pay(self, plain: list[int] = empty, made: list[int] = new, *, force: bool = Field(False)):
+            plain.append(1)
+            made.append(2)
+            return [plain, made, force]
+
+    results = [Bank().pay(), call_as_server(Bank(), "pay"), Bank().pay(), call_as_server(Bank(), "pay")]
+    assert results == [[[1], [2], False]] * 4
+
+
+@pytest.mark.parametrize("decorate", [filling_in, Hiding, timed])
+def test_a_required_argument_stays_required_behind_a_decorator(decorate):
+    @pc.typed
+    class Bank:
+        @decorate
+        def pay(self, amount: int = Field(gt=0)) -> None: ...
+
+    pytest.raises(TypeError, call_as_server, Bank(), "pay").match("amount: a value is required")
+
+
+def test_a_method_looks_as_it_was_written():
+    class Catalog:
+        def search(self, word: str, /, limit: int = Field(10), *more, exact: bool = Field(False), **options):
+            """Find a word."""
+            return word, limit, more, exact, options, __class__
+
+        search_tea = functools.partialmethod(search, "tea")
+
+    def views():
+        method = Catalog().search
+        readers = inspect.signature, inspect.getfullargspec, inspect.getsource, inspect.getdoc, typing.get_type_hints
+        cached = inspect.signature(functools.lru_cache(method))
+        return [read(method) for read in readers], cached, method.__defaults__, method.__kwdefaults__, {**vars(method)}
+
+    before = views()
+    pc.typed(Catalog)
+    assert views() == before
+    assert Catalog().search_tea() == ("tea", 10, (), False, {}, Catalog)
+    assert Catalog().search("a", 1, 2, word="b") == ("a", 1, (2,), False, {"word": "b"}, Catalog)
+
+
+def test_generators_keep_their_kind_and_their_protocol():
+    seen = []
+
+    @pc.typed
+    class Feed:
+        def items(self, first: int = Field(7)):
+            return (yield first)
+
+        async def async_items(self, first: int = Field(7)):
+            try:
+                yield (yield first)
+            except KeyError:
+                yield "caught"
+            finally:
+                seen.append("closed")
+
+    async def read():
+        items = Feed().async_items()
+        seen.extend([await anext(items), await items.asend(8), await items.athrow(KeyError())])
+        await items.aclose()
+        assert seen == [7, 8, "caught", "closed"]
+        return [item async for item in Feed().async_items()]
+
+    assert inspect.isgeneratorfunction(Feed.items) and inspect.isasyncgenfunction(Feed.async_items)
+    items = Feed().items()
+    assert next(items) == 7
+    assert pytest.raises(StopIteration, items.send, 8).value.value == 8
+    assert asyncio.run(read()) == [7, None]

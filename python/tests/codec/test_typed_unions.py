@@ -287,17 +287,17 @@ class LastPage(BaseModel):
     total: int
 
 
-class Page(BaseModel):
+class FirstPage(BaseModel):
     rows: list[int]
     next: str
 
 
-class PageWithCode(Page):
+class PageWithCode(FirstPage):
     @pydantic.field_serializer("next")
     def as_it_is(self, value):
         return value
 
 
-@pytest.mark.parametrize("first", [Page, PageWithCode])
+@pytest.mark.parametrize("first", [FirstPage, PageWithCode])
 def test_each_alternative_gets_the_items_of_a_lazy_result(service, first):
     assert service.result(first | LastPage, {"rows": iter([1, 2]), "total": 2}) == LastPage(rows=[1, 2], total=2)

@@ -1,0 +1,178 @@
+"""Reads the parameters and hints of a typed class's members, including those that they inherit."""
+
+from __future__ import annotations
+
+import functools
+import inspect
+import typing
+from collections.abc import Mapping
+from inspect import Parameter
+from typing import Any
+
+from . import _pydantic
+from ._hints import Hint
+from ._parameters import (
+    is_decorated,
+    parameters_of_wrapper,
+)
+from ._shapes._generics import bindings_by_base, substitute, type_parameters
+from ._shapes._markers import is_marker
+from ._shapes._records import log
+from ._signature import ForwardingSignature, Signature
+
+_PROPERTY = Parameter("property", Parameter.POSITIONAL_ONLY)  # A property's name is sent as the first argument.
+_VARIABLE = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
+
+
+def signatures_of(
+    cls: type, methods: Mapping[str, Any], properties: Mapping[str, Any]
+) -> dict[tuple[str, str], Signature]:
+    """Return the signatures, keyed by the request's method and the name of the method or property."""
+    found = {}
+    for name in *methods, *properties:
+        try:
+            if name in methods:
+                found[name, name] = _method_signature(cls, name)
+                continue
+            hint, assigned = _describe_property(cls, name)
+            yields = _is_generator(getattr(properties[name], "fget", None))
+            found["__getattr__", name] = Signature(name, [_PROPERTY], {"return": hint}, getattr, is_generator=yields)
+            value = Parameter("value", Parameter.POSITIONAL_ONLY)
+            found["__setattr__", name] = Signature(name, [_PROPERTY, value], {"value": assigned}, setattr)
+        except NameError as error:
+            raise NameError(f"{cls.__qualname__}.{name}: its type hints must exist at run time: {error}") from None
+        except (TypeError, ValueError) as error:
+            raise TypeError(f"{cls.__qualname__}.{name}: {error}") from None
+    return found
+
+
+def _method_signature(cls: type, name: str) -> Signature:
+    method = getattr(cls, name)
+    parameters, hints = _describe_method(cls, name, cls)
+    if _only_forwards(parameters, hints):
+        if inherited := _inherited_signature(cls, name, parameters, hints):
+            return inherited
+        if getattr(method, "__name__", name) != name:
+            _warn_of_hidden_hints(f"{cls.__qualname__}.{name}")
+    markers = _markers_of(method, parameters)
+    signature = functools.partial(Signature, name, hints=hints, markers=markers, is_generator=_is_generator(method))
+    if not is_decorated(method):
+        return signature(parameters)
+    is_static = isinstance(inspect.getattr_static(cls, name), staticmethod)
+    named_by_wrapper = [] if is_static else parameters_of_wrapper(method, parameters)
+    return signature(named_by_wrapper or parameters, is_decorated=not named_by_wrapper)
+
+
+@functools.cache  # Each proxy and each server reads the class again.
+def _warn_of_hidden_hints(method: str) -> None:
+    log.warning("the arguments of %s are neither converted nor checked: its decorator may lack functools.wraps", method)
+
+
+def _markers_of(method: Any, parameters: list[Parameter]) -> dict[str, object]:
+    applies_markers_itself = _pydantic.validates_calls(method)
+    return {each.name: each.default for each in parameters if is_marker(each.default) and not applies_markers_itself}
+
+
+def _only_forwards(parameters: list[Parameter], hints: Mapping[str, Any]) -> bool:
+    """Report whether a method takes ``*args`` or ``**kwargs`` of any type, and besides them at most keyword options."""
+    others = [each for each in parameters if each.kind is not Parameter.KEYWORD_ONLY or is_marker(each.default)]
+    return bool(others) and all(
+        each.kind in _VARIABLE and hints.get(each.name, Any) in (Any, object) for each in others
+    )
+
+
+def _inherited_signature(cls: type, name: str, own: list[Parameter], own_hints: dict[str, Any]) -> Signature | None:
+    """Return the signature of the nearest overridden method that says more about its parameters, if there is one."""
+    options = {each.name: each for each in own if each.kind is Parameter.KEYWORD_ONLY}
+    for base in cls.__mro__[1:]:
+        if name not in vars(base) or not callable(version := getattr(base, name)):
+            continue
+        try:
+            parameters, hints = _describe_method(cls, name, base)
+        except (NameError, TypeError, ValueError):  # The base is a library's, whose hints need not exist at run time.
+            return None
+        if _only_forwards(parameters, hints):
+            continue
+        markers = _markers_of(version, parameters)
+        if not markers and not any(each.name in hints for each in parameters):
+            return None
+        # An override that adapts a library's method may make the arguments that could not be sent.
+        hints = {key: hint for key, hint in hints.items() if _is_supported(hint)}
+        hints |= {key: hint for key, hint in own_hints.items() if key == "return" or key in options}
+        parameters = list((options | {each.name: each for each in parameters}).values())
+        is_generator = _is_generator(getattr(cls, name)) or _is_generator(version)
+        return ForwardingSignature(
+            name, parameters, hints, is_decorated=True, markers=markers, is_generator=is_generator
+        )
+    return None
+
+
+def _is_supported(hint: Any) -> bool:
+    try:
+        Hint(hint, "argument")
+    except TypeError:
+        return False
+    return True
+
+
+def _is_generator(function: Any) -> bool:
+    """Report whether a function, or any function that it wraps, is a generator."""
+    if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
+        return True
+    return hasattr(function, "__wrapped__") and _is_generator(function.__wrapped__)
+
+
+def _describe_property(cls: type, name: str) -> tuple[Any, Any]:
+    """Return the hints for reading and for setting. Each comes from the nearest class that has one."""
+    read, assigned = [], []
+    for base in cls.__mro__:
+        member = vars(base).get(name)
+        getter = member.func if isinstance(member, functools.cached_property) else getattr(member, "fget", None)
+        if getter and "return" in (hints := _hints(cls, base, getter)):
+            read.append(hints["return"])
+        if setter := getattr(member, "fset", None):
+            assigned += [hint for key, hint in _hints(cls, base, setter).items() if key != "return"][-1:]
+        if read:
+            break
+    return [*read, Any][0], [*assigned, *read, Any][0]
+
+
+def _renames(old: Any, new: Any) -> dict[str, str]:
+    """Return the positional parameters that an override calls by other names."""
+    before, now = inspect.signature(old).parameters, inspect.signature(new).parameters
+    pairs = zip(before.values(), now.values(), strict=False)
+    return {
+        a.name: b.name
+        for a, b in pairs
+        if max(a.kind, b.kind) <= Parameter.POSITIONAL_OR_KEYWORD and a.name not in now and b.name not in before
+    }
+
+
+def _describe_method(cls: type, name: str, owner: type) -> tuple[list[Parameter], dict[str, Any]]:
+    """Return the parameters and hints of a method of ``owner``, which is the class or one of its bases.
+
+    An override inherits missing hints from its bases, such as a Protocol.
+    """
+    method = getattr(owner, name)
+    parameters = list(inspect.signature(method).parameters.values())
+    has_self = not inspect.ismethod(method) and not isinstance(inspect.getattr_static(owner, name), staticmethod)
+    if has_self and parameters and parameters[0].kind is not Parameter.VAR_POSITIONAL:
+        del parameters[0]
+    hints: dict[str, Any] = {}
+    for base in cls.__mro__[cls.__mro__.index(owner) :]:
+        if name in vars(base) and callable(version := getattr(base, name)):
+            own = _hints(cls, base, version)
+            renamed = _renames(version, method) if own else {}
+            hints = {renamed.get(key, key): hint for key, hint in own.items()} | hints
+            if "return" in hints and all(parameter.name in hints for parameter in parameters):
+                break
+    return parameters, hints
+
+
+def _hints(cls: type, owner: type, function: Any) -> dict[str, Any]:
+    """Return the hints of a function of a base, with the type arguments that the class has given that base."""
+    nested = {name: each for base in cls.__mro__[::-1] for name, each in vars(base).items() if isinstance(each, type)}
+    names = nested | type_parameters(owner, inspect.unwrap(function))
+    bound = bindings_by_base(cls).get(owner, {})
+    hints = typing.get_type_hints(function, localns=names, include_extras=True)
+    return {name: substitute(hint, bound) for name, hint in hints.items()}

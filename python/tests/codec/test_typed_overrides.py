@@ -1,0 +1,108 @@
+"""An override that takes only *args and **kwargs has the hints of the method that it overrides."""
+
+import socket
+from decimal import Decimal
+from typing import Any
+
+import pyro_cluster as pc
+import pytest
+from pydantic import Field, PositiveInt
+from pyro_cluster._server._expose import Interface
+
+
+def served(cls):
+    """Return a function that calls the method total with plain data, as a server does."""
+    interface = Interface.of(cls)
+    return lambda *args, **kwargs: interface.operation("total", args, kwargs)[1](cls())
+
+
+@pc.typed
+class Shop:
+    def total(self, price: Decimal, count: PositiveInt, fee: int = Field(0, ge=0)) -> Decimal:
+        return price * count + fee
+
+
+class Logged(Shop):
+    def total(self, *args, **kwargs):
+        return super().total(*args, **kwargs)
+
+
+class Twice(Logged):
+    def total(self, *args: Any, verbose: bool = False, **kwargs: Any) -> Decimal:
+        return super().total(*args, **kwargs)
+
+
+class Mixin:
+    def total(self, *args, **kwargs):
+        return super().total(*args, **kwargs)
+
+
+class Mixed(Mixin, Shop): ...
+
+
+@pytest.mark.parametrize("cls", [Logged, Twice, Mixed])
+def test_the_arguments_are_converted_and_checked(cls, caplog):
+    total = served(cls)
+    assert total("2", 3) == total(price="2", count=3) == "6"
+    pytest.raises(TypeError, total, "2", -1).match("count: .* greater than 0")
+    pytest.raises(TypeError, total, "2", 1, fee=-1).match("fee: .* greater than or equal to 0")
+    [warning] = caplog.messages
+    assert f"{cls.__name__}.total takes only" in warning
+
+
+def test_it_takes_extra_arguments():
+    class Audited(Shop):
+        def total(self, *args, **kwargs):
+            assert (args[3:], kwargs) == (("note",), {"user": "bo"})
+            return super().total(*args[:3])
+
+    assert served(Audited)("2", 3, 0, "note", user="bo") == "6"
+
+
+def test_it_supplies_later_arguments():
+    class Wholesale(Shop):
+        def total(self, *args, **kwargs):
+            return super().total(*args, count=3, fee=1, **kwargs)
+
+    assert served(Wholesale)("2") == "7"
+
+
+def test_it_supplies_the_first_argument():
+    @pc.typed
+    class Tenants:
+        def total(self, tenant: str, count: int) -> str:
+            return tenant * count
+
+    class Single(Tenants):
+        def total(self, *args, **kwargs):
+            return super().total("a", *args, **kwargs)
+
+    assert served(Single)(2) == "aa"
+
+
+@pytest.mark.parametrize("hint", [socket.socket, "OnlyForTypeCheckers"])
+def test_it_adapts_a_method_whose_hints_cannot_be_used(hint):
+    class Library:
+        def total(self, source: hint) -> int: ...
+
+    @pc.typed
+    class Adapter(Library):
+        def total(self, *args: Any) -> int:
+            return len(args[0])
+
+    assert served(Adapter)("abc") == 3
+
+
+def test_a_decorator_that_hides_the_hints_is_reported_once(caplog):
+    def without_wraps(method):
+        return lambda *args, **kwargs: method(*args, **kwargs)
+
+    @pc.typed
+    class Hidden:
+        @without_wraps
+        def total(self, count: int) -> int:
+            return count
+
+    assert served(Hidden)(1) == 1
+    [warning] = caplog.messages
+    assert "Hidden.total are neither converted nor checked" in warning
