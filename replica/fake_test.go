@@ -85,6 +85,15 @@ func (l *fakeLog) bounds(ctx context.Context) (first, last uint64, err error) {
 	return l.first, l.first + uint64(len(l.events)) - 1, context.Cause(ctx)
 }
 
+func (l *fakeLog) size(context.Context) (bytes int, err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, e := range l.events {
+		bytes += len(e.data)
+	}
+	return bytes, nil
+}
+
 func (l *fakeLog) purge(_ context.Context, before uint64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -23,6 +23,8 @@ type eventLog interface {
 	// bounds returns the numbers of the oldest and the newest event, by a linearizable read.  If
 	// the log is empty, first is last + 1.
 	bounds(ctx context.Context) (first, last uint64, err error)
+	// size returns how many bytes the log takes.
+	size(ctx context.Context) (int, error)
 	// purge drops the events before a number.
 	purge(ctx context.Context, before uint64) error
 }
@@ -121,6 +123,11 @@ func (l topicLog) bounds(ctx context.Context) (first, last uint64, err error) {
 		err = errStopping // read reports the cause
 	}
 	return s.First, s.Last, err
+}
+
+func (l topicLog) size(ctx context.Context) (int, error) {
+	s, err := l.client.TopicStatus(ctx, l.topic)
+	return int(s.Bytes), err
 }
 
 func (l topicLog) purge(ctx context.Context, before uint64) error {

@@ -69,6 +69,9 @@ type member struct {
 	snapshot *snapshot     // taken at the last mark; held until the vote decides who saves it
 	worked   time.Duration // time spent in methods since the last call that this replica submitted
 	unstable bool          // Snapshot is not deterministic
+
+	skippedBytes int       // size of the events since the last mark that a restore has skipped
+	quietSince   time.Time // when the replica last applied a mark or a join, or restored a snapshot
 }
 
 // rwLock is like sync.RWMutex, but a context can cancel the wait for it.

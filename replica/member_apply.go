@@ -119,6 +119,7 @@ func (m *member) apply(e event) error {
 	case kindJoin:
 		id := readMember(r)
 		m.state.votes.members[id] = m.state.votes.mark
+		m.quietSince = time.Now()
 		if id == m.id {
 			m.joined.Store(e.number)
 		}
@@ -168,8 +169,7 @@ func (m *member) runCalls(r *varint.Reader) error {
 		}
 	})
 	v := &m.state.votes
-	isMarkDue := v.calls >= m.marks.calls || v.bytes >= m.marks.bytes
-	if head.member == m.id && isMarkDue && m.asked.Load() <= v.mark {
+	if head.member == m.id && m.isMarkDue() && m.asked.Load() <= v.mark {
 		m.asked.Store(v.mark + 1)
 		m.queue.post(appendMark(v.mark))
 	}

@@ -57,7 +57,6 @@ type primary struct {
 	state *state
 	epoch uint64 // number of this replica's claim; zero while it is a standby
 	dirty bool   // there are unsaved changes
-	bytes int    // bytes written since the last purge
 
 	released   uint64 // number of the claim with which this replica last released the role
 	releasedAt time.Time
@@ -76,6 +75,7 @@ type observed struct {
 	state     latestState
 	parts     []byte // the parts of the next state so far
 	unread    uint64 // number of the next event
+	bytes     int    // size of the events since this replica last purged the log, whoever wrote them
 }
 
 func newPrimary(s *state, c config) *primary {
@@ -156,6 +156,7 @@ func (p *primary) observe(number uint64, data []byte) error {
 		p.observed.state = latestState{err: errGap}
 	}
 	p.observed.unread = number + 1
+	p.observed.bytes += len(data)
 	defer p.advance(number)
 	r := newReader(data)
 	kind := r.Take(1)

@@ -34,9 +34,10 @@ func (p *primary) saveAs(ctx context.Context, mayBeDelta bool) error {
 		p.epoch = 0
 		return err
 	}
-	p.bytes += len(encoded)
 	if p.isPurgeDue() && !isDelta(encoded) {
-		p.bytes = 0
+		p.observed.Lock()
+		p.observed.bytes = 0
+		p.observed.Unlock()
 		if err := p.log.purge(ctx, first); err != nil {
 			p.logger.Warn("old states not purged", slog.Any("error", err))
 		}
@@ -44,7 +45,11 @@ func (p *primary) saveAs(ctx context.Context, mayBeDelta bool) error {
 	return nil
 }
 
-func (p *primary) isPurgeDue() bool { return p.bytes >= p.marks.bytes }
+func (p *primary) isPurgeDue() bool {
+	p.observed.Lock()
+	defer p.observed.Unlock()
+	return p.observed.bytes >= p.marks.bytes
+}
 
 // encodeState returns a delta if it can, and otherwise the whole state.  The log can only be purged
 // up to a whole state.

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/protocol/varint"
 )
@@ -30,6 +31,7 @@ func (m *member) takeSnapshot(number uint64, r *varint.Reader) error {
 	if !v.begin(number, after) {
 		return nil
 	}
+	m.skippedBytes, m.quietSince = 0, time.Now()
 	if divided && m.isComparable() {
 		m.logger.Error("the replicas disagree, and no state has a majority: none of them saves a snapshot")
 	}
@@ -216,6 +218,7 @@ func (m *member) restore(ctx context.Context) (restored bool, err error) {
 	if err != nil || mark <= m.applied {
 		return false, err
 	}
+	m.skippedBytes, m.quietSince = m.estimateSkippedBytes(ctx), time.Now()
 	m.object.Lock()
 	defer m.object.Unlock()
 	if err := m.state.restore(state); err != nil {
