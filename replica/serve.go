@@ -83,10 +83,13 @@ func Serve(ctx context.Context, name string, object Object, opts Options) (err e
 	if err != nil {
 		return err
 	}
+	logger := cmp.Or(opts.Logger, slog.Default()).With(slog.String("object", name))
+	if opts.SaveEvery != 0 && !opts.Primary {
+		logger.Warn("Options.SaveEvery has no effect without Options.Primary: each change is saved before its reply")
+	}
 	if opts.Nodes, err = findNodes(ctx, opts.ServeOptions); err != nil {
 		return err
 	}
-	logger := cmp.Or(opts.Logger, slog.Default()).With(slog.String("object", name))
 	client, err := events.NewClient(opts.Nodes, logOptions(opts.Client.Proxy, logger))
 	if err != nil {
 		return err
