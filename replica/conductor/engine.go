@@ -38,7 +38,8 @@ type engine interface {
 	// longestCall estimates how long a pause may take.
 	longestCall() time.Duration
 	// save makes sure that the log has a checkpoint that covers all answered calls, and returns it.
-	// On failure it returns the error together with the latest checkpoint, if there is one.
+	// On failure it returns the error together with the latest checkpoint, if there is one.  For an
+	// object with tables it only returns the checkpoint, since the chain in the log covers those calls.
 	save(ctx context.Context) (*savedState, error)
 	// skip drops the call that blocks the others, and returns the name of its method.  It returns
 	// errNothingToSkip if there is none.

@@ -293,12 +293,14 @@ func (p *primary) purgeLogLocked() {
 	}
 }
 
-// saveLogLocked returns the committed state, and makes sure that it is the log's last checkpoint.  With
-// final, that checkpoint covers every event.
+// saveLogLocked returns the committed state, and writes it as a checkpoint if that shortens the log.  With
+// final, it always writes one, which covers every event.
 func (p *primary) saveLogLocked(final bool) (*savedState, error) {
 	h := &p.history
 	s := h.saved()
-	if !h.changed && !final {
+	// A chain needs its deltas until the next snapshot, so its checkpoint would only add a copy of the reply cache.
+	shortensLog := h.changed && !h.state.hasTables()
+	if !shortensLog && !final {
 		return s, nil
 	}
 	through := h.through
