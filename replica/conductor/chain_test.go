@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -20,7 +21,8 @@ import (
 
 // scroll is an object with tables: a text that only grows, unless it is painted over.
 type scroll struct {
-	daemon *core.Daemon
+	daemon    *core.Daemon
+	applyTime atomic.Int64 // how long it takes to apply deltas, as a time.Duration
 
 	mu     sync.Mutex
 	text   []byte
@@ -69,6 +71,9 @@ func (s *scroll) PcGetState(ctx context.Context, args ...any) (any, error) {
 }
 
 func (s *scroll) PcSetState(args ...any) (any, error) {
+	if args[0] == "apply" {
+		time.Sleep(time.Duration(s.applyTime.Load()))
+	}
 	defer s.lock()()
 	return s.deltas.SetState(args...)
 }

@@ -225,7 +225,8 @@ func (s *Service) callMember(ctx context.Context, args []any) (any, error) {
 		r.Member, r.Trouble = true, cmp.Or(status.Trouble, "not connected yet")
 		if i := slices.IndexFunc(status.Members, func(m MemberStatus) bool { return m.URI == uri.String() }); i >= 0 && !status.Starting && !status.Suspended {
 			m := status.Members[i]
-			r.InSync, r.Primary, r.Trouble = m.InStep, m.Primary, m.Trouble
+			// A lagging server stays ready.  Steady writes could otherwise block a deployment for good.
+			r.InSync, r.Primary, r.Trouble = m.canTakeOver(), m.Primary, m.Trouble
 		}
 	}
 	text, err := json.Marshal(r)

@@ -26,6 +26,7 @@ import (
 //	primary_health.go   telling a slow primary from a hung one
 //	primary_pace.go     how long a batch may be
 //	primary_member.go   connections, resyncs, and the choice of the primary
+//	primary_lag.go      how far a standby is behind
 //	primary_log.go      reading and writing the log
 //	primary_chain.go    deltas and snapshots, for an object with tables
 //	primary_history.go  the records, and the state that they add up to

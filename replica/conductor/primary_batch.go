@@ -282,9 +282,11 @@ func (p *primary) changeIn(reply *pipeline.Reply, deltaID uint64, l *memberConn)
 // were requeued, and the primary must step down.
 func (p *primary) commitBatch(calls []*queuedCall, replies []*pipeline.Reply, change change, events []publication) bool {
 	var results []byte
+	writes := 0
 	for i, c := range calls {
 		if !c.read {
 			results = appendResult(results, c.key, replies[i].Message)
+			writes++
 		}
 	}
 	answer := func() {
@@ -309,7 +311,7 @@ func (p *primary) commitBatch(calls []*queuedCall, replies []*pipeline.Reply, ch
 		}
 	} else {
 		err = p.withLogLock(p.ctx, func() error {
-			compacted, err := p.commitLogLocked(results, change, events)
+			compacted, err := p.commitLogLocked(writes, results, change, events)
 			if err != nil {
 				return err
 			}

@@ -210,9 +210,9 @@ func (p *primary) mayCommitLocked() error {
 	return nil
 }
 
-// commitLogLocked commits the results and the events of a batch, and its change unless that is nil.  It
-// reports whether it wrote a checkpoint, after which the caller calls purgeLogLocked.
-func (p *primary) commitLogLocked(results []byte, c change, events []publication) (compacted bool, err error) {
+// commitLogLocked commits the results and the events of a batch with that many writes, and its change unless
+// that is nil.  It reports whether it wrote a checkpoint, after which the caller calls purgeLogLocked.
+func (p *primary) commitLogLocked(writes int, results []byte, c change, events []publication) (compacted bool, err error) {
 	entries, err := p.stageLogLocked(events)
 	if err != nil {
 		return false, err
@@ -231,6 +231,7 @@ func (p *primary) commitLogLocked(results []byte, c change, events []publication
 	}
 	p.mu.Lock()
 	p.version++
+	p.addLagLocked(writes)
 	p.sizes = c.reportedSizes()
 	p.mu.Unlock()
 	signal(p.stale)

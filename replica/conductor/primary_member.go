@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -49,7 +50,8 @@ type primaryMember struct {
 	leaving  bool
 	failed   bool // the last connection or resync has failed, so no election waits for the member
 	lastErr  error
-	since    time.Time         // when inSync changed
+	lag      standbyLag
+	since    time.Time         // when inSync changed, or the member stopped lagging
 	notes    []string          // the notes that the member last reported
 	grants   map[string]string // maps each topic that the member may publish to, to the identity it uses
 }
@@ -191,6 +193,7 @@ func (m *primaryMember) resync(link *memberLink) error {
 	}
 	p.mu.Lock()
 	state, version, began := p.history.state, p.version, time.Now()
+	m.lag.afterResync = backlog{}
 	orphaned := p.orphans[m.uri.String()]
 	p.mu.Unlock()
 	report, err := state.giveTo(m.ctx, link.memberConn, p.definition.Set)
@@ -204,6 +207,7 @@ func (m *primaryMember) resync(link *memberLink) error {
 		p.sizes = report.sizes
 	}
 	m.notes = report.notes
+	m.reduceLagLocked()
 	if !m.inSync {
 		m.since = time.Now()
 	}
@@ -231,8 +235,9 @@ func (m *primaryMember) orphanLocked() (since time.Time, ok bool) {
 	return since, ok && !m.kind().isFenced() && time.Since(since) < maxSettle
 }
 
-// usedLocked returns the content of a [recordUsed].  Members with a token are not in it: they refuse
-// deposed leaders themselves.
+// usedLocked returns the content of a [recordUsed].  A member with a token refuses deposed leaders
+// itself, so it is not listed for being in use.  It is listed if it has an orphaned request, but
+// [primaryMember.orphanLocked] ignores that.
 func (p *primary) usedLocked() []string {
 	maps.DeleteFunc(p.orphans, func(_ string, since time.Time) bool { return time.Since(since) >= maxSettle })
 	used := slices.SortedFunc(maps.Keys(p.orphans), func(a, b string) int { return cmp.Or(p.orphans[a].Compare(p.orphans[b]), cmp.Compare(a, b)) })
@@ -341,7 +346,9 @@ func (p *primary) stepDown(m *primaryMember) {
 // whether it did.
 func (p *primary) evictHung(m *primaryMember) bool {
 	p.mu.Lock()
-	ok := p.anyLocked(func(other *primaryMember) bool { return other != m && other.statusLocked().InStep && !other.leaving })
+	ok := p.anyLocked(func(other *primaryMember) bool {
+		return other != m && other.statusLocked().canTakeOver() && !other.leaving
+	})
 	if ok {
 		m.failLocked(errHung)
 	}
@@ -464,15 +471,22 @@ func (p *primary) awaitLeavers(ctx context.Context) error {
 
 func (m *primaryMember) statusLocked() MemberStatus {
 	s := MemberStatus{URI: m.uri.String(), InStep: m.inSync, Since: m.since, Trouble: textOf(m.lastErr), Primary: m == m.engine.current}
+	s.Behind = m.lag.now.calls
 	if m.syncing {
 		s.Loading = m.lastErr == errNotConnected
 		if request, age := m.link.running(); age > m.slowResyncLocked() {
 			s.InStep, s.Since, s.Trouble = false, time.Now().Add(-age), request.Method()+" does not return"
 			s.Loading = true
+			s.Lagging = m.inSync && s.Behind > 0
 			if request.Method() == joinedSet { // the name of this internal method would mean nothing to users
 				s.Trouble = "still loading the state, which takes long if it is large or its classes have changed"
 			}
 		}
+	}
+	if since, ok := m.laggingLocked(); ok {
+		s.InStep, s.Lagging, s.Since = false, true, since
+		age := time.Since(m.lag.now.oldest).Round(time.Second)
+		s.Trouble = cmp.Or(s.Trouble, fmt.Sprintf("it lacks the changes of the last %v", age))
 	}
 	return s
 }

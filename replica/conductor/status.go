@@ -80,12 +80,17 @@ type BlockedCall struct {
 type MemberStatus struct {
 	URI     string    `json:"uri"`
 	InStep  bool      `json:"in_step"`
-	Behind  int       `json:"behind"` // lag: the number of calls that it has not run yet
+	Behind  int       `json:"behind"` // lag: the number of calls that its state lacks
 	Since   time.Time `json:"since"`  // when InStep last changed
 	Trouble string    `json:"trouble"`
 	Primary bool      `json:"primary,omitempty"` // the member is the primary, in primary mode
 	Loading bool      `json:"loading,omitempty"` // the member is out of sync, and busy taking the state
+	// Lagging reports that a standby is out of sync because it does not keep up with the changes.
+	Lagging bool `json:"lagging,omitempty"`
 }
+
+// canTakeOver reports whether the member has accepted a state and answers, even if it has to catch up first.
+func (m MemberStatus) canTakeOver() bool { return m.InStep || (m.Lagging && !m.Loading) }
 
 // isThatOf reports whether a status shows the members of this definition.
 func (d *Definition) isThatOf(s *Status) bool {

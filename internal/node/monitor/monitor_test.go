@@ -154,6 +154,7 @@ func TestConditions(t *testing.T) {
 	t.Parallel()
 	inSync, busy := conductor.MemberStatus{InStep: true}, conductor.MemberStatus{InStep: true, Behind: 3}
 	dead := conductor.MemberStatus{Trouble: "connection refused"}
+	lagging := conductor.MemberStatus{URI: "PYRO:bank@h:1", Lagging: true, Behind: 900}
 	refusing := conductor.MemberStatus{Trouble: "pc_set_state: ValueError: cannot load the state as Bank: no class Account"}
 	expired := func(flag string) func(*fakeNode) {
 		return func(n *fakeNode) {
@@ -335,6 +336,8 @@ func TestConditions(t *testing.T) {
 		"dead members":                {func(n *fakeNode) { n.bank("", 0, dead, dead) }, diagnosis.ReplicatedDown, resyncGrace, "bank has no member in sync, so its calls fail: connection refused"},
 		"a version refuses the state": {func(n *fakeNode) { n.bank("", 0, refusing, inSync) }, diagnosis.MemberUnready, unreadyGrace, "no class Account"},
 		"all refuse the state":        {func(n *fakeNode) { n.bank("", 0, dead, refusing) }, diagnosis.ReplicatedDown, resyncGrace, "no class Account"},
+		"a standby lags":              {func(n *fakeNode) { n.bank("", 0, inSync, lagging) }, diagnosis.MemberUnready, unreadyGrace, "PYRO:bank@h:1 has a lag of 900"},
+		"a standby follows":           {func(n *fakeNode) { n.bank("", 0, inSync, busy) }, "", 0, ""},
 		"one member is left":          {func(n *fakeNode) { n.bank("", 0, dead, inSync) }, "", 0, ""},
 		"the state is unsaved":        {func(n *fakeNode) { n.bank("get_state: TypeError", 0, inSync) }, diagnosis.ReplicatedError, errorGrace, "TypeError"},
 		"a call hangs":                {func(n *fakeNode) { n.bank("", 0, busy, busy) }, diagnosis.ReplicatedStalled, callGrace, "bank"},

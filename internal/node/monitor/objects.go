@@ -197,6 +197,11 @@ func (c *checker) checkReplicated() {
 		if refusal != "" {
 			c.reportAfter(unreadyGrace, 0, condition(diagnosis.MemberUnready, "Do not stop its other servers.  "+rollBackAdvice,
 				"has a server that cannot take over: %.300s", errtext.Plain(refusal)))
+		} else if i := slices.IndexFunc(o.Members, func(m conductor.MemberStatus) bool { return m.Lagging }); i >= 0 {
+			m := o.Members[i]
+			c.reportAfter(unreadyGrace, 0, condition(diagnosis.MemberUnready,
+				"Keep the primary running, because a takeover by that standby would be slow.  Check its CPU, and what the classes do when they are loaded",
+				"has a standby that does not catch up: %s has a lag of %d: %.300s", m.URI, m.Behind, errtext.Plain(m.Trouble)))
 		}
 		if o.Trouble != "" {
 			do := "Fix the cause: until then its log grows, and calls stop when that is full"
