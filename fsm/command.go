@@ -183,7 +183,9 @@ const (
 // Format is the highest format of the log and of the state that this program knows.  A cluster
 // starts at format 0, and raises it (KindSetFormat) once all nodes know a higher one.  So during a
 // rolling upgrade an older node never meets data that it cannot read.
-const Format = 8
+//
+// Format 9 has no new command.  It allows a new kind of record in the logs of replicated objects.
+const Format = 9
 
 // Format returns the format that a state must have to take commands of this kind.
 func (k Kind) Format() uint8 {

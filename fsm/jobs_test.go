@@ -193,7 +193,7 @@ func TestJobsAgainstModel(t *testing.T) {
 // jobsState has a topic "t" with a cursor "c".
 func jobsState(t testing.TB, limits Limits) *State {
 	s := New()
-	apply(t, s, Command{Kind: KindSetFormat, Format: Format, Time: 1}, Command{Kind: KindPutTopic, Name: "t", Limits: limits},
+	apply(t, s, Command{Kind: KindSetFormat, Format: jobsFormat, Time: 1}, Command{Kind: KindPutTopic, Name: "t", Limits: limits},
 		Command{Kind: KindPutCursor, Name: "t", Cursor: &Cursor{Name: "c"}})
 	return s
 }
@@ -277,6 +277,20 @@ func TestSnapshotOfJobs(t *testing.T) {
 	snapshot := persist(t, s.View())
 	if got := fmt.Sprintf("%x", snapshot); got != golden {
 		t.Errorf("got\n%s\nwant\n%s", got, golden)
+	}
+	if again := persist(t, restore(t, snapshot).View()); !bytes.Equal(again, snapshot) {
+		t.Errorf("restored: got\n%x", again)
+	}
+}
+
+// Release 0.7 would take format 9 in a snapshot of version 12 for damage.
+func TestSnapshotMarksFormat9(t *testing.T) {
+	t.Parallel()
+	s := jobsState(t, Limits{})
+	apply(t, s, delayed(1, 9), Command{Kind: KindSetFormat, Format: 9})
+	snapshot := persist(t, s.View())
+	if got := snapshot[len(snapshotMagic)]; got != 13 {
+		t.Errorf("got snapshot version %d, want 13", got)
 	}
 	if again := persist(t, restore(t, snapshot).View()); !bytes.Equal(again, snapshot) {
 		t.Errorf("restored: got\n%x", again)

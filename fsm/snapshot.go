@@ -28,11 +28,12 @@ package fsm
 //
 // A state of format 0 is written as version 4, one of format 1 as version 5, and so on, which nodes
 // of earlier versions can read.  Versions 8 to 11 have the records of version 7, and mark formats 4 to 7.
+// Version 13 has the records of version 12, and marks format 9.
 //
 // Records of one kind are in the order of their keys.
 const (
 	snapshotMagic   = "pyrofsm"
-	snapshotVersion = 12 // versions 1 to 11 can be read too
+	snapshotVersion = 13 // versions 1 to 12 can be read too
 )
 
 type head struct {

@@ -16,6 +16,9 @@ func (v *View) Persist(w io.Writer) error {
 	sw := &snapshotWriter{w: bufio.NewWriterSize(io.MultiWriter(sum, w), 64<<10), sum: sum, enc: newEncoder()}
 	sw.write([]byte(snapshotMagic))
 	version, entry, member, result, subscriber, cursor := byte(snapshotVersion), codeEntry, codeMember, codeResult, codeSubscriber, codeCursor
+	if v.format < 9 {
+		version = 12
+	}
 	if v.format < 8 {
 		version = 11
 	}

@@ -109,7 +109,7 @@ func (c *active) takeRecordLocked(e *fsm.Event) error {
 				m.resetLocked("it may have got a call from a former leader")
 			}
 		}
-	case kind.isControl(), kind == recordChunk, kind >= 10 && kind <= 14: // 10 to 14 are reserved for primary mode
+	case kind.isControl(), kind == recordChunk, kind == recordCommitPart, kind >= 10 && kind <= 14: // 10 to 14 are reserved for primary mode
 	default:
 		return fmt.Errorf("a record of kind %d: %w", kind, versions.ErrNewer)
 	}

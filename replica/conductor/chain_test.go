@@ -148,8 +148,10 @@ func (w *scrolls) must(method string, out any, args ...any) {
 	}
 }
 
-func (w *scrolls) logBytes() (n int) {
-	for e := range w.nodes["a"].service.eventsOf(w.Context(), "scroll", 0) {
+func (w *scrolls) logBytes() int { return w.logBytesOf("scroll") }
+
+func (w *testbed) logBytesOf(object string) (n int) {
+	for e := range w.nodes["a"].service.eventsOf(w.Context(), object, 0) {
 		n += len(e.Data)
 	}
 	return n

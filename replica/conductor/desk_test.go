@@ -1,6 +1,7 @@
 package conductor
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -149,11 +150,13 @@ func (d *desk) PcSetState(args ...any) (any, error) {
 type deskKind struct {
 	hasTables    bool
 	statePadding int
+	format       uint8 // the log format; 0 means the latest
 }
 
 var deskKinds = map[string]deskKind{
 	"plain":       {},
-	"checkpoints": {statePadding: maxRecordBytes + 1},
+	"parts":       {statePadding: maxRecordBytes + 1},
+	"checkpoints": {statePadding: maxRecordBytes + 1, format: commitPartsFormat - 1},
 	"tables":      {hasTables: true},
 }
 
@@ -171,7 +174,7 @@ type office struct {
 }
 
 func withOffice(t *testing.T, kind deskKind, f func(w *office)) {
-	inTestbed(t, func(base *testbed) {
+	inTestbedOfFormat(t, cmp.Or(kind.format, fsm.Format), func(base *testbed) {
 		w := &office{tills: &tills{testbed: base}, deskKind: kind, desks: map[string]*desk{}}
 		w.client, w.admin = w.proxy("b", "desk"), w.proxy("b", ObjectID)
 		defer w.served.Wait()

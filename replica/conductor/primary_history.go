@@ -13,7 +13,7 @@ import (
 // recognizes its own record after an append whose outcome is unknown.
 const (
 	// recordCommit has the results of a batch, and then the state after it, or nothing if the batch
-	// did not change the state.  A batch that does not fit is committed as a checkpoint.
+	// did not change the state.  For a batch that does not fit, see [recordCommitPart].
 	recordCommit recordKind = 10
 	// recordUsed lists the URIs of the stock servers that may still run or receive a request of
 	// this leader or an earlier one, least recently used first.  The primary is last.
@@ -40,6 +40,7 @@ type history struct {
 	tail    int  // bytes of the records after the last checkpoint, or after the snapshot of the chain
 	changed bool // there is a commit after the last checkpoint
 	parts   stateReader
+	commits commitReader
 	// early has the results that came before their recordDelta, whose id is earlyID.
 	early   []byte
 	earlyID uint64
@@ -65,15 +66,14 @@ func (h *history) add(e *fsm.Event) error {
 			h.adopt(state)
 		}
 		return err
-	case kind == recordCommit && h.plain() != nil: // without a state, a later checkpoint covers the commit
-		d.Uint()
-		if err := h.results.apply(d.Bytes()); err != nil {
+	case kind == recordCommit:
+		return h.addCommit(e.Number, e.Data)
+	case kind == recordCommitPart:
+		commit, err := h.commits.add(e.Data)
+		if commit == nil {
 			return err
 		}
-		if d.More() {
-			h.state = plainState(d.Rest())
-		}
-		h.through, h.changed = e.Number, true
+		return h.addCommit(e.Number, commit)
 	case kind == recordResults:
 		if id := d.Uint(); id != h.earlyID {
 			h.early, h.earlyID = nil, id
@@ -96,6 +96,23 @@ func (h *history) add(e *fsm.Event) error {
 	return d.Err()
 }
 
+// addCommit applies a [recordCommit] that ends in the event with that number.
+func (h *history) addCommit(number uint64, record []byte) error {
+	if h.plain() == nil { // a later checkpoint covers the commit
+		return nil
+	}
+	d := newReader(record[1:])
+	d.Uint()
+	if err := h.results.apply(d.Bytes()); err != nil {
+		return err
+	}
+	if d.More() {
+		h.state = plainState(d.Rest())
+	}
+	h.through, h.changed = number, true
+	return d.Err()
+}
+
 func (h *history) addDelta(e *fsm.Event) error {
 	r, _, err := parseDelta(e.Data)
 	if err != nil {
@@ -113,7 +130,7 @@ func (h *history) addDelta(e *fsm.Event) error {
 }
 
 // lastRecordKind is the highest kind that this version has reserved.
-const lastRecordKind = recordChainState
+const lastRecordKind = recordCommitPart
 
 // plain returns the state if it is a plain one, and otherwise nil.
 func (h *history) plain() plainState {

@@ -18,7 +18,7 @@ import (
 // names end in LogLocked need [primary.logLock].
 
 // Log compaction: a commit is written as a checkpoint, and the log before it is purged, when the
-// log has grown by compactBytes and by compactFactor times the size of a checkpoint.
+// log would grow by compactBytes, and by compactFactor times what a checkpoint adds to that commit.
 const (
 	compactBytes  = 4 << 20
 	compactFactor = 4
@@ -244,10 +244,17 @@ func (s plainState) commitLogLocked(p *primary, results []byte, entries []fsm.Ne
 	if bytes.Equal(s, before) {
 		written = nil
 	}
-	fitsRecord := before != nil && len(results)+len(written) <= maxRecordBytes
-	isLogShort := h.tail <= max(compactBytes, compactFactor*(len(before)+h.results.size()))
-	if fitsRecord && isLogShort {
-		return false, p.addLogLocked(commitRecord(p.term, results, written), p.mayCommitLocked, entries...)
+	size := len(results) + len(written)
+	// A checkpoint also has the old replies, and the state even if that is unchanged.
+	repeated := h.results.size() + len(s) - len(written)
+	isLogShort := h.tail+size <= max(compactBytes, compactFactor*repeated)
+	if before != nil && isLogShort {
+		if size <= maxRecordBytes {
+			return false, p.addLogLocked(commitRecord(p.term, results, written), p.mayCommitLocked, entries...)
+		}
+		if p.cluster.LocalView().Format() >= commitPartsFormat {
+			return false, p.addCommitPartsLogLocked(commitRecord(p.term, results, written), entries)
+		}
 	}
 	next := &savedState{state: s, results: h.results.clone()}
 	if err := next.results.apply(results); err != nil {

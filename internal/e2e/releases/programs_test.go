@@ -37,7 +37,10 @@ func (f *fixture) compareObjects() {
 	if f.answers["outbox"] != nil {
 		f.await(f.start(e2e.Python(f), e2e.Path("internal/e2e/releases/testdata/served_events.py")), "serving")
 	}
-	f.compare("objects", "served", "tables")
+	if f.answers["large"] != nil {
+		f.await(f.start(e2e.Python(f), e2e.Path("internal/e2e/releases/testdata/served_large.py")), "serving")
+	}
+	f.compare("objects", "served", "tables", "large")
 	f.compareOutbox()
 	f.compareVersioned()
 }

@@ -220,6 +220,14 @@ def store_versioned(r: Release) -> None:
     r.record("versioned", "call", "PYRONAME:diary", "contents")
 
 
+def store_large(r: Release) -> None:
+    """Leaves commits in parts, after the last checkpoint."""
+    r.start(sys.executable, str(HERE / "served_large.py"), until="serving")
+    for word in WORDS[:2]:
+        r.run("call", "PYRONAME:album", "add", word)
+    r.record("large", "call", "PYRONAME:album", "contents")
+
+
 def store_agents(r: Release) -> None:
     r.run("agent", "keygen", "signer")
     r.start(r.program, "agent", "host", "site", "--signers", "signer.pub", "--host", "127.0.0.1", "--ttl", "2s")
@@ -275,10 +283,12 @@ def store(r: Release) -> None:
     if is_06_or_later:
         store_schedule(r)
         store_versioned(r)
+    if (r.source / "replica/conductor/commit_parts.go").exists():
+        store_large(r)
     store_agents(r)
     # A node probes the members of groups, and in a test their ports would belong to somebody else.
     r.kill(but=others)
-    groups = {"tally", "standby", "journal.members", "shelf.members", "shop.members", "diary.members"}
+    groups = {"tally", "standby", "journal.members", "shelf.members", "shop.members", "diary.members", "album.members"}
     wait_for("the replicas' leases", lambda: not groups & {e["name"] for e in r.ask("ns", "list")[0]})
     r.record("state", "events", "topics")
     r.run("backup", "save", "pyro.backup")
