@@ -90,7 +90,8 @@ func (t *leaseTerm) runAgent(ctx, visits context.Context, r *hostedAgent) {
 				return
 			}
 			if asked == nil && t.isOld(r.Saved) {
-				if err := t.refresh(ctx, r); err != nil {
+				// A commit stores an old module and an old state again.
+				if err := t.commit(ctx, r, r.record, r.state); err != nil {
 					return
 				}
 				continue
@@ -253,6 +254,7 @@ var (
 func (t *leaseTerm) commit(ctx context.Context, r *hostedAgent, next record, state []byte) error {
 	next.Step++
 	next.Tries, next.Saved = 0, time.Now().UnixMilli()
+	t.refreshCode(ctx, r, &next)
 	base, isKept := r.base, bytes.Equal(state, r.state) && (r.Base == nil || !t.isOld(r.Based))
 	for retry := backoff.New(retryDelay, maxRetryDelay); ; {
 		err := t.check(ctx)

@@ -76,7 +76,10 @@ func (e *invocation) number(object, method string) failover.Number {
 // Save implements [sandbox.World].
 func (e *invocation) Save(ctx context.Context, state []byte) error {
 	e.queue.throttle(ctx, e.Signer)
-	if err := e.commit(ctx, e.hostedAgent, e.record, state); err != nil {
+	// An agent that was woken is still stored as waiting, and its next host would not resume it.
+	next := e.record
+	next.Status, next.Wake = Running, 0
+	if err := e.commit(ctx, e.hostedAgent, next, state); err != nil {
 		return err
 	}
 	clear(e.made)

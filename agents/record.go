@@ -56,6 +56,10 @@ type record struct {
 	Based int64 `json:"based,omitempty"`
 	Patch blob  `json:"patch,omitzero"`
 
+	// CodeStored is the time at which Code was stored.  A new agent has none, and a host of 0.7
+	// drops it.  Saved then stands in for it.
+	CodeStored int64 `json:"code_stored,omitempty"`
+
 	at string // the host; stored in a tag of its own
 }
 

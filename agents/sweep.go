@@ -1,6 +1,7 @@
 package agents
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -85,10 +86,14 @@ func (t *leaseTerm) sweep(ctx context.Context, before lowWaterMark) (now lowWate
 	return now, err
 }
 
-// refresh stores the module and the state of a waiting agent again, so that older events can be
-// purged.
-func (t *leaseTerm) refresh(ctx context.Context, r *hostedAgent) error {
-	next := r.record
+// refreshCode stores the module of an agent again if it is old, so that older events can be purged.
+// It notes the new place in next, the record that is about to be committed.
+func (t *leaseTerm) refreshCode(ctx context.Context, r *hostedAgent, next *record) {
+	next.CodeStored = cmp.Or(r.CodeStored, r.Saved)
+	if next.Status.isFinal() || !t.isOld(next.CodeStored) {
+		return
+	}
+	next.CodeStored = next.Saved // Also after a failure, which would otherwise slow down each step.
 	code, err := load(ctx, t.topics, codeTopic, r.Code)
 	if err == nil {
 		next.Code, err = t.storeCode(ctx, r.Module, code)
@@ -97,5 +102,4 @@ func (t *leaseTerm) refresh(ctx context.Context, r *hostedAgent) error {
 		t.opts.Logger.Warn("the module of an agent is not stored anew", slog.String("agent", r.id), slog.Any("error", err))
 		next.Code = r.Code
 	}
-	return t.commit(ctx, r, next, r.state)
 }

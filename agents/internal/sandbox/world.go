@@ -61,13 +61,21 @@ var worldFuncs = map[string]worldFunc{
 	}},
 	"stay": {texts: 1, numbers: 1, run: func(_ context.Context, v *visit, texts [][]byte, numbers []uint64) ([]byte, error) {
 		v.outcome.Then, v.outcome.State = Stay, texts[0]
-		v.outcome.Wake = time.Duration(min(numbers[0], maxWakeMillis)) * time.Millisecond
+		v.outcome.Wake = wakeAfter(int64(numbers[0]))
 		return nil, errEnds
 	}},
 }
 
 // maxWakeMillis keeps times within a [time.Duration].
-const maxWakeMillis = uint64(1 << 40)
+const maxWakeMillis = 1 << 40
+
+// wakeAfter returns how long an agent stays, or 0 if it stays until it is called.
+func wakeAfter(millis int64) time.Duration {
+	if isOverdue := millis < 0; isOverdue {
+		return time.Millisecond
+	}
+	return time.Duration(min(millis, maxWakeMillis)) * time.Millisecond
+}
 
 // maxNameBytes bounds the names of objects, methods and sites, which the world may keep.
 const maxNameBytes = 1 << 10
