@@ -38,7 +38,8 @@
 // A restarted agent repeats the calls that it has made since its state was saved.  So its calls
 // carry deterministic idempotency keys ([failover.Number]), derived from the agent, the object, the
 // method, the number of saved states, and the count of such calls since.  Objects that deduplicate
-// run each call once, and refuse calls of earlier steps.
+// run each call once, and refuse calls of earlier steps.  An agent whose sender has chosen its id
+// begins above the steps of all earlier agents ([Host.firstStep]).
 //
 // # Rejected designs
 //
@@ -46,6 +47,8 @@
 //     entries. So a state above 1 KiB goes to a durable topic, and the entry points to it. Most
 //     agents change little of a large state at each host, so only a patch is stored
 //     ([Host.storeState]).
+//   - A random number in the record, to tell agents with the same id apart: a host of 0.7 would
+//     ignore it, and so repeat the calls of an adopted agent with other keys.
 //   - Messages between hosts: with the entries as the only channel, there is no moment at which an
 //     agent is at two hosts or at none.
 package agents

@@ -190,7 +190,7 @@ func (t *leaseTerm) visit(ctx context.Context, r *hostedAgent, asked *request) (
 		return sandbox.Outcome{}, err
 	}
 	defer leave()
-	about := map[string]any{"id": r.id, "site": t.name, "signer": r.Signer, "step": r.Step, "fence": r.fence, "again": r.Tries > 0}
+	about := map[string]any{"id": r.id, "site": t.name, "signer": r.Signer, "step": r.savedStates(), "fence": r.fence, "again": r.Tries > 0}
 	if asked != nil {
 		about["called"] = json.RawMessage(asked.called)
 	}

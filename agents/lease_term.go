@@ -55,7 +55,7 @@ func (h *Host) runLeaseTerm(ctx context.Context, uri python.URI) (err error) {
 	var own naming.Transaction
 	own.Lease = lease
 	own.If(h.name, 0)
-	own.Register(h.name, uri, hostTag)
+	own.Register(h.name, uri, hostTag, firstStepTag)
 	revision, err := h.names.Transact(ctx, &own)
 	if errors.Is(err, naming.ErrConflict) {
 		return errNameTaken

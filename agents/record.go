@@ -18,6 +18,8 @@ const (
 	hostTag   = "agents:host"    // marks the entry of a host
 	atTag     = "agents:at:"     // followed by the name of the host
 	recordTag = "agents:record:" // followed by the record as JSON
+
+	firstStepTag = "agents:first-step" // marks a host that knows [record].FirstStep
 )
 
 // Status is the lifecycle state of an agent.
@@ -44,7 +46,7 @@ type record struct {
 	Owner  string `json:"owner,omitempty"` // name of the client that sent the agent, if it has one
 	Status Status `json:"status"`
 	Reason string `json:"reason,omitempty"`
-	Step   uint64 `json:"step"`            // number of saved states
+	Step   uint64 `json:"step"`            // FirstStep plus the number of saved states
 	Tries  int    `json:"tries,omitempty"` // how many hosts died in this step
 	Saved  int64  `json:"saved"`           // time of the last save, in milliseconds since 1970
 	Wake   int64  `json:"wake,omitempty"`  // time at which a waiting agent's timer fires
@@ -56,12 +58,19 @@ type record struct {
 	Based int64 `json:"based,omitempty"`
 	Patch blob  `json:"patch,omitzero"`
 
+	// FirstStep is the Step at which the agent was sent; see [Host.firstStep].  A host of 0.7 drops
+	// it, so idempotency keys must not depend on it.
+	FirstStep uint64 `json:"first_step,omitempty"`
+
 	// CodeStored is the time at which Code was stored.  A new agent has none, and a host of 0.7
 	// drops it.  Saved then stands in for it.
 	CodeStored int64 `json:"code_stored,omitempty"`
 
 	at string // the host; stored in a tag of its own
 }
+
+// savedStates returns the step that the agent and its owner see.
+func (r *record) savedStates() uint64 { return r.Step - r.FirstStep }
 
 func (r *record) tags() ([]string, error) {
 	text, err := json.Marshal(r)
@@ -109,7 +118,7 @@ func agentOf(e naming.Entry) (Agent, error) {
 	if err != nil {
 		return Agent{}, err
 	}
-	return Agent{strings.TrimPrefix(e.Name, prefix), r.at, r.Status, r.Reason, r.Signer, r.Step, time.UnixMilli(r.Saved)}, nil
+	return Agent{strings.TrimPrefix(e.Name, prefix), r.at, r.Status, r.Reason, r.Signer, r.savedStates(), time.UnixMilli(r.Saved)}, nil
 }
 
 func isHost(e naming.Entry) bool { return slices.Contains(e.Tags, hostTag) }
