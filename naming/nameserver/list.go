@@ -61,13 +61,15 @@ func (s *Server) listTagged(ctx context.Context, all, some, withTags any) (any, 
 		if err != nil {
 			return nil, err
 		}
-		return s.listed(ctx, withTags, filter{accept: func(f found) bool { return others == 0 && common(tags, f.tags) == len(tags) }})
+		hasAll := func(f found) bool { return others == 0 && common(tags, f.tags) == len(tags) }
+		return s.listed(ctx, withTags, filter{accept: hasAll, isLookup: true})
 	case python.Truth(some):
 		tags, _, err := searchArg("metadata_any", some)
 		if err != nil {
 			return nil, err
 		}
-		return s.listed(ctx, withTags, filter{accept: func(f found) bool { return common(tags, f.tags) > 0 }})
+		hasSome := func(f found) bool { return common(tags, f.tags) > 0 }
+		return s.listed(ctx, withTags, filter{accept: hasSome, isLookup: true})
 	}
 	return &listing{names: slices.Values[[]found](nil)}, nil
 }
@@ -97,7 +99,11 @@ func (s *Server) listed(ctx context.Context, withTags any, sel filter) (any, err
 	if sel.visible, err = s.guard.visibleNames(ctx); err != nil {
 		return nil, err
 	}
-	return sel.answer(ctx, s.all(v, sel.prefix), withTags, &s.pager)
+	names := s.all(v, sel.prefix)
+	if sel.isLookup {
+		names = s.withReplicatedHere(v, names, sel.accept)
+	}
+	return sel.answer(ctx, names, withTags, &s.pager)
 }
 
 // all yields every name that begins with prefix, sorted.

@@ -39,6 +39,10 @@ type filter struct {
 	pattern *pattern
 	accept  func(found) bool
 	visible func(name string) bool // the caller's permissions
+
+	// isLookup says that the caller wants addresses to call.  Other lists have the stored ones,
+	// which exports need.
+	isLookup bool
 }
 
 // answer returns the result of a method that lists.  All of names must have the prefix.

@@ -1,6 +1,8 @@
 package nameserver
 
 import (
+	"iter"
+
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
@@ -19,6 +21,24 @@ func (s *Server) replicatedHere(name string) python.URI {
 	uri := s.uri
 	uri.Object = name
 	return uri
+}
+
+// withReplicatedHere yields the wanted names, and gives each replicated object its address at this
+// node.  A member may have registered its own address, and a write there would not be replicated.
+func (s *Server) withReplicatedHere(v *fsm.View, names iter.Seq[found], isWanted func(found) bool) iter.Seq[found] {
+	return func(yield func(found) bool) {
+		for f := range names {
+			if !isWanted(f) {
+				continue
+			}
+			if isReplicated(v, f.name) {
+				f.uri = s.replicatedHere(f.name).String()
+			}
+			if !yield(f) {
+				return
+			}
+		}
+	}
 }
 
 // nodeGroup returns the nodes, this one first, as the group that accepts the calls of a replicated

@@ -31,3 +31,20 @@ func TestReplicatedObject(t *testing.T) {
 	s.store.Do(t, fsm.Command{Kind: fsm.KindRemoveTopics, Names: []string{protocol.ReplicatedPrefix + "bank"}})
 	checkSteps(t, s, []step{call("lookup", uri(uriA), "bank")})
 }
+
+// A member's own address would let the callers that find it by a tag bypass replication.
+func TestReplicatedObjectByTag(t *testing.T) {
+	t.Parallel()
+	s := newSubject()
+	s.store.Latest(t)
+	s.store.Do(t, fsm.Command{Kind: fsm.KindPutTopic, Name: protocol.ReplicatedPrefix + "bank"})
+	finance := []any{"finance"}
+	want := dict{"bank": "PYRO:bank@n1:9090", "rates": uriA}
+	checkSteps(t, s, []step{
+		call("register", nil, "bank", uriA, false, finance),
+		call("register", nil, "rates", uriA, false, finance),
+		call("yplookup", want, finance, nil, false),
+		call("yplookup", want, nil, finance, false),
+		call("list", dict{"bank": uriA}, "bank"), // Exports read this.
+	})
+}
