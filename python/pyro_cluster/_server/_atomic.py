@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 import inspect
-import weakref
 from collections.abc import Callable, Mapping
 from typing import Any, TypeVar
+
+from ._class_mark import ClassMark
 
 T = TypeVar("T", bound=Callable[..., Any])
 
 _MARK = "_pyro_cluster_atomic"
-_ATOMIC_CLASSES = weakref.WeakSet[type]()  # not an attribute, which would become a member of a Protocol
+_CLASS_MARK = ClassMark("atomic")
 
 
 def atomic(target: T) -> T:
@@ -42,7 +43,7 @@ def atomic(target: T) -> T:
         ```
     """
     if isinstance(target, type):
-        _ATOMIC_CLASSES.add(target)
+        _CLASS_MARK.put_on(target)
         return target
     function = getattr(target, "__func__", target)  # staticmethod, classmethod
     if not callable(function):
@@ -64,7 +65,7 @@ def atomic_requests(served: type, methods: Mapping[str, Any], properties: Mappin
                 "transaction of its own: mark the methods that call it"
             )
 
-    whole_class = any(base in _ATOMIC_CLASSES for base in served.__mro__)
+    whole_class = _CLASS_MARK.is_on(served)
     calls = {(name, name) for name, method in methods.items() if whole_class or _is_marked(method)}
     assignments = {("__setattr__", name) for name, member in properties.items() if whole_class or _is_marked(member)}
     return calls | assignments

@@ -6,7 +6,6 @@ import contextlib
 import functools
 import inspect
 import operator
-import weakref
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any, TypeAlias, TypeVar
@@ -19,6 +18,7 @@ from .._codec._notes import Notes
 from .._codec._plain_defaults import use_plain_defaults, use_plain_defaults_in_subclasses
 from .._codec._signature import Signature
 from ._atomic import atomic_requests
+from ._class_mark import ClassMark
 
 T = TypeVar("T", bound=type)
 
@@ -33,7 +33,7 @@ Surround: TypeAlias = Callable[[Callable[[], Any]], Any]
 
 _CONTAINER_METHODS = frozenset({"__contains__", "__delitem__", "__getitem__", "__iter__", "__len__", "__setitem__"})
 
-_TYPED = weakref.WeakSet[type]()  # not an attribute, which would become a member of a Protocol
+_TYPED = ClassMark("typed")
 
 
 def typed(cls: T) -> T:
@@ -73,7 +73,7 @@ def typed(cls: T) -> T:
     """
     if not isinstance(cls, type):
         raise TypeError(f"@typed is for classes, not for {cls!r}")
-    _TYPED.add(cls)
+    _TYPED.put_on(cls)
     use_plain_defaults_in_subclasses(cls)
     with contextlib.suppress(NameError):
         Interface.of(cls)
@@ -81,7 +81,7 @@ def typed(cls: T) -> T:
 
 
 def is_typed(cls: type) -> bool:
-    return any(base in _TYPED for base in cls.__mro__)
+    return _TYPED.is_on(cls)
 
 
 @dataclass(frozen=True)
