@@ -77,6 +77,8 @@ class CallEvents:
                 "that needs primary mode, and release 0.5 without --hold-format on all nodes"
             )
         codec, message = encode_event(topic, data, id, key, hint)
+        # The batch is marshalled, which refuses subclasses of str. str() would give the name of an enum's member.
+        topic, id, key = map(str.__str__, (topic, id, key))
         encoded = codec + message
         if len(encoded) > _MAX_DATA_BYTES:
             raise ValueError(f"the event has {len(message):,} bytes: want at most 1 MiB")

@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import dataclasses
+import enum
 import json
 import subprocess
 import sys
@@ -58,6 +59,10 @@ class Shop:
 
     def publish_typed(self, topic, right):
         pc.current_call().publish(topic, Order(7) if right else "seven", type=Order)
+
+    def publish_with_enums(self, topic):
+        names = enum.Enum("Names", {"TOPIC": topic, "ID": "first", "KEY": "eu"}, type=str)
+        pc.current_call().publish(names.TOPIC, 7, id=names.ID, key=names.KEY)
 
     def flood(self, topic, mebibytes):
         for _ in range(mebibytes):
@@ -143,6 +148,13 @@ def test_calls_of_one_batch_keep_their_own_events(cluster, name):
             caller.join()
         assert len(shop.numbers()) == 60
         assert numbers_in(cluster, name) == shop.numbers()
+
+
+def test_members_of_a_string_enum_stand_for_their_values(cluster, name):
+    with serve(cluster, name, Shop()):
+        cluster.proxy(name).publish_with_enums(name)
+        [event] = published(cluster, name)
+    assert (event.id, event.key, event.data) == ("first", "eu", 7)
 
 
 def test_arguments_are_those_of_cluster_publish(cluster, name):
