@@ -242,6 +242,9 @@ class ValueChangedWarning(UserWarning):
     The sender finds that out by reading back the first ten values that it writes with such a hint. The message names
     the path, and no value. If a filter makes this warning an error, the sender reads back every value.
 
+    The sender of a value of numpy or pandas that does not arrive whole also gets this warning, with or without hints.
+    `docs/values.md#numpy-and-pandas` lists those values.
+
     Example:
         ```python
         warnings.simplefilter("error", pc.ValueChangedWarning)  # in tests

@@ -13,6 +13,8 @@ log = logging.getLogger("pyro_cluster.typed")
 
 _FIRST_VALUES = 10
 
+_given_warnings: set[str] = set()
+
 
 class ReadBack:
     """Chooses the values to read back, for one hint that has custom serializers or validators."""
@@ -31,6 +33,16 @@ def _may_be_an_error() -> bool:
         if issubclass(ValueChangedWarning, category) and (action == "error" or is_for_all):
             return action == "error"
     return False
+
+
+def warn_once(message: str) -> None:
+    """Warn once in a process, or each time if a filter may make the warning an error.
+
+    Python itself forgets what it has shown whenever a library uses ``catch_warnings``, which pandas often does.
+    """
+    if message not in _given_warnings or _may_be_an_error():
+        _given_warnings.add(message)
+        warnings.warn(ValueChangedWarning(message), stacklevel=1)
 
 
 def warn_of_changes(subject: str, paths: Iterable[str]) -> None:

@@ -9,7 +9,7 @@ from typing import Any
 
 import serpent
 
-from . import _pydantic
+from . import _losses, _pydantic
 from ._notes import NAMELESS, Notes
 from ._subclasses import CONTENT_OF, lost_content
 
@@ -26,8 +26,17 @@ class _Writer(serpent.Serializer):  # type: ignore[misc]
         else:
             self._serialize(content, out, level)
 
+    def ser_instance(self, value: object, out: list[str], level: int) -> None:
+        self.ser_default_class(value, out, level)
+        if _losses.has_content_outside_attributes(type(value)):
+            _losses.report_instance(value)
+
     # Serpent looks here only after the converters that are registered with it.
-    dispatch = serpent.Serializer.dispatch | {float: ser_builtins_float} | dict.fromkeys(CONTENT_OF, ser_subclass)
+    dispatch = (
+        serpent.Serializer.dispatch
+        | {float: ser_builtins_float, object: ser_instance}
+        | dict.fromkeys(CONTENT_OF, ser_subclass)
+    )
 
 
 def dump(value: object, bytes_repr: bool) -> bytes:

@@ -12,8 +12,11 @@ from collections.abc import Callable
 from pathlib import PurePath
 from typing import Any
 
+import msgpack
 import serpent
 from Pyro5 import serializers
+
+from . import _losses
 
 # These do not call methods of the subclass, which may return the value itself or a text for people.
 CONTENT_OF: dict[type, Callable[[Any], object]] = {
@@ -54,19 +57,40 @@ def is_registered(cls: type) -> bool:
     return issubclass(cls, tuple(own)) or f"{cls.__module__}.{cls.__name__}" in loaded
 
 
-def _keeping_content(stock: Any) -> Any:
+def _keeping_content(stock: Any, **methods: object) -> Any:
     """Return a serializer like one of Pyro5's, all of which pass the values that they do not know to class_to_dict."""
 
     def class_to_dict(value: object) -> object:
         content = lost_content(value)
-        return stock.class_to_dict(value) if content is None else content
+        if content is not None:
+            return content
+        attributes = stock.class_to_dict(value)
+        if _losses.has_content_outside_attributes(type(value)) and not is_registered(type(value)):
+            _losses.report_instance(value)
+        return attributes
 
-    return type(stock.__name__, (stock,), {"class_to_dict": staticmethod(class_to_dict)})()
+    return type(stock.__name__, (stock,), {"class_to_dict": staticmethod(class_to_dict), **methods})()
+
+
+def _for_marshal(writer: Any, value: object) -> object:
+    converted = serializers.MarshalSerializer.convert_obj_into_marshallable(writer, value)
+    _losses.check_marshalled(converted)
+    return converted
+
+
+def _for_msgpack(writer: Any, value: object) -> object:
+    converted = serializers.MsgpackSerializer.default(writer, value)
+    if isinstance(converted, msgpack.ExtType):
+        _losses.check_msgpack(value)
+    return converted
 
 
 _WRITERS = {
-    stock: _keeping_content(stock)
-    for stock in (serializers.JsonSerializer, serializers.MarshalSerializer, serializers.MsgpackSerializer)
+    serializers.JsonSerializer: _keeping_content(serializers.JsonSerializer),
+    serializers.MarshalSerializer: _keeping_content(
+        serializers.MarshalSerializer, convert_obj_into_marshallable=_for_marshal
+    ),
+    serializers.MsgpackSerializer: _keeping_content(serializers.MsgpackSerializer, default=_for_msgpack),
 }
 
 

@@ -8,7 +8,7 @@ from typing import Any
 
 from Pyro5 import config, errors
 
-from . import _msgpack, _packed, _serpent
+from . import _losses, _msgpack, _packed, _serpent
 from ._notes import Noted, Notes
 from ._subclasses import writer_for
 
@@ -28,8 +28,12 @@ def dump(serializer: Serializer, value: object) -> bytes:
 
 
 def dump_event(serializer: Serializer, value: object) -> bytes:
-    """Refuse what no subscriber could parse, such as a Fraction as a key, which serpent writes as a dict."""
-    payload = dump(serializer, value)
+    """Refuse what no subscriber could get: a data frame, or a Fraction as a key, which serpent writes as a dict."""
+    token = _losses.EVENT.set(value)
+    try:
+        payload = dump(serializer, value)
+    finally:
+        _losses.EVENT.reset(token)
     if serializer.serializer_id == SERPENT and not _packed.is_plain([value]):
         try:
             _serpent.parse(payload)

@@ -10,6 +10,7 @@ from collections import abc
 from collections.abc import Callable, Iterator
 from typing import Any
 
+from .._losses import IS_COMPARING
 from .._shapes._columns import have_exact_keys
 from .._shapes._containers import Entries, Items, is_sequence
 from .._shapes._plain import SCALARS, is_record_class
@@ -127,9 +128,12 @@ def _keys(entries: abc.Mapping[Any, Any]) -> dict[Any, None]:
 
 def _is_same(sent: Any, arrived: Any) -> bool:
     """Report whether two values are equal, or are written the same. Those that cannot be compared count as the same."""
-    with contextlib.suppress(TypeError, ValueError):  # arrays and data frames have no plain equality
+    try:
         if sent == arrived:
             return True
+    except (TypeError, ValueError):  # arrays and data frames have no plain equality
+        if hasattr(type(sent), "equals"):
+            return bool(sent.equals(arrived))
     try:
         return repr(_comparable(sent, _as_text)) == repr(_comparable(arrived, _as_text))
     except (TypeError, ValueError):
@@ -197,5 +201,9 @@ def _comparable(value: Any, spell_key: Callable[[Any], Any] | None = None) -> An
         return sorted(items, key=repr) if isinstance(value, abc.Set) else items
     if isinstance(value, datetime.timedelta):
         return value.total_seconds()
-    data = plain_of_pydantic(value)
+    token = IS_COMPARING.set(True)
+    try:
+        data = plain_of_pydantic(value)
+    finally:
+        IS_COMPARING.reset(token)
     return _comparable(data, spell_key) if isinstance(data, dict | list) else data

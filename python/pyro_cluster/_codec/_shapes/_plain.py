@@ -20,6 +20,8 @@ from typing import Any
 
 import msgspec
 
+from .. import _losses
+
 SCALARS: frozenset[type] = frozenset({int, float, str, bool, type(None)})
 BYTES = (bytes, bytearray, memoryview)
 
@@ -97,10 +99,13 @@ def convert_unknown(value: Any) -> Any:
     if is_subclass(cls, "numpy", "generic"):
         kind = value.dtype.kind
         is_in_nanoseconds = kind in "mM" and type(value.item()) is int
+        if is_in_nanoseconds:
+            _losses.check_nanoseconds(value)
         return (value.astype(f"{kind}8[us]") if is_in_nanoseconds else value).item()
     if is_subclass(cls, "numpy", "ndarray") and not is_subclass(cls, "numpy.ma", "MaskedArray"):
         if value.dtype.kind not in ARRAY_KINDS:
             raise TypeError(f"an array of {value.dtype} cannot be sent")
+        _losses.check_array(value)
         return {"dtype": value.dtype.str, "shape": list(value.shape), "data": value.tobytes()}
     for base, convert in _CONVERSIONS:
         if isinstance(value, base):
@@ -112,7 +117,13 @@ def _date_text(value: datetime.date) -> str:
     is_a_time = value == value  # noqa: PLR0124 (pandas' NaT is a datetime that equals nothing)
     if not is_a_time:
         raise TypeError(f"{value!r} cannot be sent: use None for a missing time")
+    _losses.check_nanoseconds(value)
     return value.isoformat()
+
+
+def _plain_duration(value: datetime.timedelta) -> datetime.timedelta:
+    _losses.check_nanoseconds(value)
+    return datetime.timedelta(value.days, value.seconds, value.microseconds)
 
 
 def _windows_path_text(path: pathlib.PureWindowsPath) -> str:
@@ -131,7 +142,7 @@ _CONVERSIONS: list[tuple[Any, Callable[[Any], object]]] = [
     (float, float),
     (bytes, bytes),
     (datetime.date, _date_text),
-    (datetime.timedelta, lambda value: datetime.timedelta(value.days, value.seconds, value.microseconds)),
+    (datetime.timedelta, _plain_duration),
     (complex, lambda value: repr(complex(value)).strip("()")),
     (pathlib.PureWindowsPath, _windows_path_text),
     (TEXTS, str),

@@ -11,6 +11,7 @@ from typing import Annotated, Any, Protocol, get_args, get_origin
 
 import msgspec
 
+from .._losses import check_array_hint
 from . import _fields
 from ._containers import Entries, Items, Limited, Row
 from ._generics import alias_value, annotated, is_alias
@@ -185,6 +186,8 @@ class Resolver:
         if record := _fields.empty_record(cls):
             return self._record(hint, record, within_pydantic)
         if is_subclass(cls, "numpy", "ndarray"):
+            if not within_pydantic:  # There a validator may make the subclass.
+                check_array_hint(cls)
             return Array(hint)
         if issubclass(cls, TEXTS):
             return Text(cls)
