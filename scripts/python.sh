@@ -40,7 +40,7 @@ if [ -z "$python" ]; then
     python=$conda/bin/python
 fi
 "$python" -m venv --clear "$venv"
-for_tests=$(grep -vE '^(build|coverage|griffe|hatchling|msgspec|mypy|prometheus-client|eventlet|fastapi|gevent|gunicorn|uvicorn|psycopg.*|pandas|pydantic|sqlmodel|pyuwsgi|django)>?=' python/requirements-dev.txt | sed 's/#.*//')
+for_tests=$(grep -vE '^(build|coverage|griffe|hatchling|msgspec|mypy|prometheus-client|eventlet|fastapi|gevent|gunicorn|uvicorn|psycopg.*|pydantic|sqlmodel|pyuwsgi|django)>?=' python/requirements-dev.txt | sed 's/#.*//')
 # shellcheck disable=SC2086
 "$venv/bin/pip" install -q --disable-pip-version-check --no-compile $for_tests $dependencies
 echo "$want" >"$venv/made-from"

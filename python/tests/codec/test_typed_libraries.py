@@ -52,7 +52,7 @@ def test_a_table_of_sqlmodel(service, tmp_path):
     engine.dispose()
 
 
-def test_the_data_frame_of_the_manual(service):
+def test_a_data_frame_as_json(service):
     import pandas as pd
     from pydantic import BaseModel, PlainSerializer, PlainValidator
 

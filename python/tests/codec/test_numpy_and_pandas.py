@@ -1,0 +1,229 @@
+"""Values of numpy and pandas arrive whole by every way, or their sender is told."""
+
+import contextlib
+import dataclasses
+import importlib
+import uuid
+import warnings
+from typing import Annotated
+
+import Pyro5.api
+import pyro_cluster as pc
+import pytest
+import typed_service
+from pydantic import BaseModel, PlainSerializer, PlainValidator
+from pyro_cluster._codec import _read_back, _values
+from replicas import serve
+from typed_service import TIMEOUT
+
+pytestmark = pytest.mark.long
+
+WAYS = ["argument", "result", "event", "job", "job_of_a_call"]
+REFUSALS = (TypeError, ValueError, pc.PyroError)
+slot = []  # This passes values to and from the server without sending them.
+
+
+class Untyped:
+    def take(self, value):
+        slot.append(value)
+
+    def give(self):
+        return slot.pop()
+
+    def publish(self, topic):
+        hint, value = slot.pop()
+        pc.current_call().publish(topic, value, type=hint)
+
+
+class Ways:
+    """Each method sends a value, with a hint unless that is None, and returns what has arrived."""
+
+    def __init__(self, cluster, name, typed):
+        self.cluster, self.name, self.typed = cluster, name, typed
+
+    def argument(self, hint, value):
+        if hint:
+            return self.typed.argument(hint, value)
+        self.cluster.proxy(self.name).take(value)
+        return slot.pop()
+
+    def result(self, hint, value):
+        if hint:
+            return self.typed.result(hint, value)
+        slot.append(value)
+        return self.cluster.proxy(self.name).give()
+
+    def event(self, hint, value):
+        topic = f"live.{uuid.uuid4().hex}"
+        with self.cluster.subscribe(topic, type=hint) as stream:
+            self.cluster.publish(topic, value, type=hint)
+            return data_of(stream.get(TIMEOUT))
+
+    def job(self, hint, value):
+        self.cluster.publish(self.name, value, type=hint)
+        return self._next_job(hint)
+
+    def job_of_a_call(self, hint, value):
+        slot.append((hint, value))
+        self.cluster.proxy(self.name).publish(self.name)
+        return self._next_job(hint)
+
+    def _next_job(self, hint):
+        with self.cluster.subscribe(self.name, durable="workers", type=hint) as stream:
+            job = stream.get(TIMEOUT)
+            job.ack()
+            return data_of(job)
+
+
+def data_of(event):
+    """Return the data, or None if it cannot be read, since that error does not reach the publisher."""
+    with contextlib.suppress(*REFUSALS):
+        return event.data
+
+
+@pytest.fixture(scope="module")
+def samples():
+    """Imported only here, so that collecting the quick tests does not wait for pandas."""
+    return importlib.import_module("scientific_values")
+
+
+@pytest.fixture(scope="module")
+def ways(shared_cluster):
+    name = f"science.{uuid.uuid4().hex}"
+    with pc.connect(shared_cluster.address, timeout=TIMEOUT) as cluster, typed_service.serving(shared_cluster) as typed:
+        cluster.create_topic(name)
+        with serve(cluster, name, Untyped()):
+            yield Ways(cluster, name, typed)
+
+
+@pytest.fixture(params=WAYS)
+def send(request, ways):
+    return getattr(ways, request.param)
+
+
+@pytest.fixture(params=["serpent", "json", "msgpack", "marshal"])
+def serializer(request, monkeypatch):
+    monkeypatch.setattr(Pyro5.config, "SERIALIZER", request.param)
+
+
+@contextlib.contextmanager
+def shown_warnings():
+    with warnings.catch_warnings(record=True) as shown:
+        warnings.simplefilter("ignore")
+        warnings.simplefilter("always", pc.ValueChangedWarning)
+        # While any filter may make the warning an error, senders check and report every value.
+        warnings.filterwarnings("error", "matches nothing", pc.ValueChangedWarning)
+        yield shown
+
+
+@pytest.mark.usefixtures("serializer")
+@pytest.mark.parametrize("has_hints", [False, True])
+def test_a_value_arrives_alike_or_its_sender_is_told(samples, send, has_hints):
+    def outcome(hint, value):
+        with shown_warnings() as shown:
+            try:
+                got = send(dict[str, hint] if has_hints else None, {"value": value})
+            except REFUSALS:
+                return "told"
+        if shown:
+            return "told"
+        return "whole" if got and samples.is_alike(value, got["value"]) else "lost"
+
+    outcomes = {name: outcome(*sample) for name, sample in samples.VALUES.items()}
+    assert [name for name in outcomes if outcomes[name] == "lost"] == []
+    assert outcome(int, 7) == "whole"
+    if has_hints:
+        assert [name for name in samples.WHOLE_WITH_HINTS if outcomes[name] != "whole"] == []
+
+
+def test_the_recipe_keeps_a_frame_or_raises(samples, send):
+    for name, frame in samples.KEPT_BY_ARROW.items():
+        got = send(samples.Frame, frame)
+        samples.pd.testing.assert_frame_equal(got, frame, check_exact=True, check_freq=False, obj=name)
+        if len(got):
+            got.iloc[0, 0] = got.iloc[-1, 0]  # This raises if the memory is read-only.
+    for frame in samples.REFUSED_BY_ARROW.values():
+        pytest.raises(REFUSALS, send, samples.Frame, frame)
+
+
+@pytest.mark.parametrize("data", ["sales.arrow", b"no frame", b"", 7])
+def test_the_recipe_takes_only_frames(samples, ways, data):
+    pytest.raises(REFUSALS, ways.typed.argument, samples.Frame, data, with_class=False)
+
+
+def test_the_recipe_on_json_works_and_warns_of_changes(samples, send):
+    assert send(samples.JsonFrame, samples.SALES).equals(samples.SALES)
+    for name, frame in samples.CHANGED_BY_JSON.items():
+        with shown_warnings() as shown:
+            assert send(samples.JsonFrame, frame).shape == frame.shape
+        assert ["arrives with another value" in str(each.message) for each in shown] == [True], name
+
+
+def test_a_frame_in_a_model(samples, ways):
+    class Report(BaseModel):
+        new: samples.Frame
+        old: samples.JsonFrame
+
+    frame = samples.CHANGED_BY_JSON["infinity"]
+    with pytest.warns(pc.ValueChangedWarning, match=r"data\.old arrives"):
+        assert ways.job(Report, Report(new=frame, old=frame)).new.equals(frame)
+
+
+@pytest.mark.parametrize("name", ["event", "job", "job_of_a_call"])
+def test_a_frame_without_a_hint_is_not_published(samples, ways, name):
+    send = getattr(ways, name)
+    for data in samples.SALES, {"rows": [samples.SALES]}:
+        pytest.raises(pc.PyroError, send, None, data).match("DataFrame would have no values")
+    assert send(None, "next") == "next"
+
+
+@dataclasses.dataclass
+class Order:
+    number: int
+
+
+def test_a_frame_that_the_receiver_ignores_gets_one_warning(samples, ways, monkeypatch):
+    monkeypatch.setattr(_read_back, "_given_warnings", set())
+    order = Order(7)
+    order.cache = samples.SALES
+    with ways.cluster.subscribe("ignored.frames", type=Order) as stream:
+        with warnings.catch_warnings(record=True) as shown:
+            warnings.simplefilter("always", pc.ValueChangedWarning)
+            ways.cluster.publish("ignored.frames", order)
+            ways.cluster.publish("ignored.frames", order)
+        assert stream.get(TIMEOUT).data == Order(7)
+    assert len(shown) == 1
+
+
+@pytest.mark.usefixtures("serializer")
+def test_a_frame_with_a_converter_is_sent(samples, ways):
+    Pyro5.api.register_class_to_dict(samples.pd.DataFrame, lambda frame: frame.to_dict("list"))
+    try:
+        assert ways.job(None, samples.SALES) == samples.SALES.to_dict("list")
+    finally:
+        Pyro5.api.unregister_class_to_dict(samples.pd.DataFrame)
+
+
+def test_an_array_with_its_own_state_is_sent(samples):
+    class Listed(samples.np.ndarray):
+        def __getstate__(self):
+            return {"items": self.tolist()}
+
+    for each in Pyro5.serializers.serializers.values():
+        payload = _values.dump_event(each, samples.np.arange(2).view(Listed))
+        assert _values.parse(each.serializer_id, payload)["items"] == [0, 1]
+
+
+def test_a_hinted_subclass_of_an_array_is_logged_unless_a_validator_makes_it(samples, ways, caplog):
+    class Grid(samples.np.ndarray):
+        pass
+
+    def to_grid(value):
+        return samples.np.array(value).view(Grid)
+
+    converted = Annotated[Grid, PlainValidator(to_grid), PlainSerializer(lambda grid: grid.tolist())]
+    assert type(ways.argument(converted, to_grid([1, 2]))) is Grid
+    assert "Grid" not in caplog.text
+
+    typed_service.service_class(Grid, [])
+    assert caplog.text.count("hinted as Grid arrives as a plain array") == 1
