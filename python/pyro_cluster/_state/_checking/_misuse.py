@@ -7,6 +7,7 @@ index, so they get a note in the log and in the status.
 from __future__ import annotations
 
 import contextlib
+import enum
 import time
 from collections.abc import Container, Iterator, Mapping, Sequence, Sized
 from typing import Any, NamedTuple
@@ -194,12 +195,13 @@ class Misuse:
 
 def _class_containers(cls: type, own: Container[str], codec: StateCodec) -> dict[str, tuple[Sized, int]]:
     """Return the class-level containers that a method can reach through ``self``, each with its size."""
+    internal = "_" if issubclass(cls, enum.Enum) else "__"  # A Flag caches each combination of its members.
     return {
         f"{cls.__qualname__}.{name}": (value, len(value))
         for base in reversed(cls.__mro__)
         if codec.allowed.owns(base)
         for name, value in vars(base).items()
-        if isinstance(value, dict | list | set | Table) and name not in own and not name.startswith("__")
+        if isinstance(value, dict | list | set | Table) and name not in own and not name.startswith(internal)
     }
 
 

@@ -100,7 +100,9 @@ class KeptRecords:
         for position, count in enumerate(_references(records)):
             if count > self._unreferenced:
                 pickled = _pickle(records[position])
-                if 0 < len(pickled) <= _WATCHED_BYTES:
+                is_small = 0 < len(pickled) <= _WATCHED_BYTES
+                # A record whose __getstate__ adds a timestamp or a nonce would seem changed by every call.
+                if is_small and pickled == _pickle(records[position]):
                     self._kept.append((records[position], pickled))
 
     def changed(self, saved: Callable[[], Container[int]]) -> list[Any]:

@@ -14,7 +14,7 @@ from ._pickling import dumps
 Parts = dict[int, tuple[int, Any]]
 """The result of ``Pickle.parts``. The references in it keep the ids unique."""
 
-_VALUES = (type, str, bytes, int, float, tuple, frozenset, enum.Enum)
+_VALUES = (type, str, bytes, int, float, tuple, frozenset, slice, enum.Enum)
 
 
 class MutableRecords:

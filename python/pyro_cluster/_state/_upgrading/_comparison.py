@@ -5,6 +5,7 @@ from __future__ import annotations
 import copyreg
 import functools
 import inspect
+import pathlib
 import reprlib
 from collections.abc import Callable, Iterator, MutableMapping
 from typing import Any
@@ -168,6 +169,8 @@ def _without_caches(record: object) -> dict[str, Any]:
 
 
 def _is_cached(cls: type, name: str) -> bool:
+    if issubclass(cls, pathlib.PurePath) and name in slots(pathlib.Path):  # A path derives these from its text.
+        return True
     examined = examine(cls)
     if examined.kind == "attrs" and name in slots(cls):  # attrs fills the slot of a cached property in __getattr__
         return hasattr(cls, "__getattr__") and name not in examined.fields

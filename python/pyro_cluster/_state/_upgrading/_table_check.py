@@ -183,7 +183,7 @@ class EntryCheck:
                 if field not in now.layout and field not in now.private_defaults:
                     is_lost = may_have_moved
                 elif now.is_positional:
-                    is_lost = field not in defaults or self._reader.decode(stored) != defaults[field]()
+                    is_lost = field not in defaults or _differ(self._reader.decode(stored), defaults[field]())
                 else:
                     is_lost = False
                 if is_lost:
@@ -219,3 +219,8 @@ class EntryCheck:
                 if any(each.class_name == name and len(each.keywords or each.arguments) == fields for each in records):
                     return True
         return False
+
+
+def _differ(one: object, other: object) -> bool:
+    """Compare two defaults. Equality alone would not do, since a NaN does not even equal itself."""
+    return declared_difference(one, other) is not None and one != other
