@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from pickle import PickleError
 from typing import TYPE_CHECKING, Any, Protocol
@@ -68,7 +68,7 @@ class EntryUpgrader(Protocol):
     def decode(self, stored: bytes) -> Any:
         """Return the value of an entry."""
 
-    def note_arrival(self, entries: Collection[bytes]) -> None:
+    def note_arrival(self, table: int, entries: Mapping[Any, bytes]) -> None:
         """Learn of entries that have come from the nodes."""
 
     def check_arrivals(self) -> None:

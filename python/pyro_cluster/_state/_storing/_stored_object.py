@@ -305,8 +305,8 @@ class StoredObject:
         if is_snapshot:
             self._reset()
         try:
-            for entries in self._store.apply(data, mark, lambda frame: self._codec.unpickle(frame).value):
-                self._entries.upgrader.note_arrival(entries)
+            for table, entries in self._store.apply(data, mark, lambda frame: self._codec.unpickle(frame).value):
+                self._entries.upgrader.note_arrival(table, entries)
         except Exception as error:
             raise self._codec.cannot_load(error) from error
         if mark:

@@ -14,7 +14,7 @@ Tables are numbers here. The *rest* is the object without its entries, as ``Stat
 from __future__ import annotations
 
 import zlib
-from collections.abc import Callable, Collection, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -133,10 +133,10 @@ class Store:
             previous = delta
         return b"".join(frames)
 
-    def apply(self, data: bytes, mark: bytes, loads: Callable[[bytes], Any]) -> Iterator[Collection[bytes]]:
+    def apply(self, data: bytes, mark: bytes, loads: Callable[[bytes], Any]) -> Iterator[tuple[int, dict[Any, bytes]]]:
         """Apply the next bytes of the committed state. They may end within a frame, unless ``mark`` is given.
 
-        Yields the entries that arrive.
+        Yields the entries that arrive, with the number of their table.
         """
         self.mark = b""  # Without a mark, an interrupted transfer cannot apply its frames twice.
         buffer = self._input
@@ -158,7 +158,7 @@ class Store:
                         del self._tables[table][key]
                 case "put", table, entries:
                     self._tables.setdefault(table, {}).update(entries)
-                    yield entries.values()
+                    yield table, entries
                 case "object", rest, sizes:
                     self._commit(rest or self._committed.rest, sizes)
                 case _:

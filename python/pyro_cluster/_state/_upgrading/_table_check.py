@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-import contextlib
 import math
 import operator
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from pickle import UnpicklingError
 from typing import Any, cast
 
@@ -18,35 +17,33 @@ from ._application import Application
 from ._comparison import declared_difference
 from ._stored import stored_records, stored_tables
 from ._table_examples import Examples
-from ._table_reader import DEFAULTS, EntryCopier, EntryReader, is_constant, varying_default
+from ._table_reader import EntryCopier, EntryReader, is_constant, varying_default
 from ._table_schemas import Schema
 from ._upgrade import Change
 
 _SAMPLE = 100  # the number of entries to check per schema, if all of them are known to load alike
-_MAX_RECENT = 10_000
 _prefix_of = operator.itemgetter(slice(PREFIX_BYTES))
 
 
 class EntryCheck:
-    """Checks each entry of one store at most once, when it has arrived from the nodes."""
+    """Checks the entries of one store that have arrived from the nodes since the last check that passed."""
 
     def __init__(self, application: Application, entries: EntryCodec, reader: EntryReader, store: Store) -> None:
         self._codec, self._round_trip = application.codec, application.round_trip
         self._entries, self._reader, self._store = entries, reader, store
         self._schemas = reader.schemas
         self._arrived: set[bytes] = set()  # schema prefixes of the entries received since the last check
-        self._recent: list[bytes] | None = []  # the entries received since then; None if there are too many
+        self._unchecked: dict[int, dict[Any, bytes]] = {}  # the entries received since then, by table and key
+        self._pins: dict[tuple[bytes, Name], dict[str, bytes]] = {}  # the pinned defaults, by schema prefix and class
         self._examples = Examples(application, entries, reader, store)
         self._sampled: set[Schema] = set()
         self._excused: dict[Schema, list[type]] = {}
         self._named_structs: set[type] = set()
 
-    def note_arrival(self, entries: Collection[bytes]) -> None:
-        self._arrived.update(map(_prefix_of, entries))
-        if self._recent is not None and len(self._recent) + len(entries) <= _MAX_RECENT:
-            self._recent += entries
-        else:
-            self._recent = None
+    def note_arrival(self, table: int, entries: Mapping[Any, bytes]) -> None:
+        if table > SCHEMAS:
+            self._arrived.update(map(_prefix_of, entries.values()))
+            self._unchecked.setdefault(table, {}).update(entries)
 
     def check(self) -> None:
         """Raise unless this version can load the entries. Then add its defaults and examples to the open delta."""
@@ -58,25 +55,28 @@ class EntryCheck:
 
     def _check_arrivals(self) -> None:
         """Load the entries that have arrived, as far as they still exist."""
-        if self._recent is not None:
-            with contextlib.suppress(Exception):  # a later delta may have deleted the culprit
-                self._check(self._recent)
-                return
-        self._recent = None
+        self._forget_deleted()
+        self._pins = self._reader.pinned_defaults()
         try:
-            self._check(self._all_entries())
+            self._check(stored for entries in self._unchecked.values() for stored in entries.values())
         except Exception as error:
             tables = self._tables_that_do_not_load()
             if not tables:
                 raise
             raise UnpicklingError(f"{describe_failed_load(error)} (in entries of {' and '.join(tables)})") from error
 
+    def _forget_deleted(self) -> None:
+        for number, arrived in self._unchecked.items():
+            table = self._store.read(number)
+            for key in [key for key in arrived if key not in table]:
+                del arrived[key]
+
     def _tables_that_do_not_load(self) -> list[str]:
         """Name the tables that need a migration, as far as one entry of each schema shows that."""
         _, _, pickled = self._store.rest.partition(b"\n")
         names = stored_tables(pickled)
         failing = []
-        for number, entries in self._tables().items():
+        for number, entries in sorted(self._unchecked.items()):
             one_of_each_schema = {_prefix_of(stored): stored for stored in entries.values()}
             if not all(map(self._loads, one_of_each_schema.values())):
                 failing.append(f"{self._codec.served.__qualname__}.{names.get(number, '<table>')}")
@@ -89,14 +89,11 @@ class EntryCheck:
             return False
         return True
 
-    def _tables(self) -> dict[int, dict[Any, bytes]]:
-        """Return the application's tables by number. They are committed, so none is an overlay."""
-        numbers = [number for number in self._store.sizes if number > SCHEMAS]
-        return {number: cast("dict[Any, bytes]", self._store.read(number)) for number in numbers}
-
     def _all_entries(self) -> Iterator[bytes]:
-        for entries in self._tables().values():
-            yield from entries.values()
+        """Yield the entries of the application's tables. They are committed, so no table is an overlay."""
+        for number in self._store.sizes:
+            if number > SCHEMAS:
+                yield from cast("dict[Any, bytes]", self._store.read(number)).values()
 
     def _check(self, entries: Iterable[bytes]) -> None:
         schemas = self._schemas.all()
@@ -116,7 +113,7 @@ class EntryCheck:
             if not left[prefix]:
                 due.remove(prefix)
         self._sampled.update(schemas[prefix] for prefix, count in left.items() if count < math.inf)
-        self._arrived, self._recent = set(), []
+        self._arrived, self._unchecked = set(), {}
 
     def _check_entry(self, stored: bytes, schema: Schema) -> None:
         value = self._reader.decode(stored, checking=True)
@@ -162,8 +159,7 @@ class EntryCheck:
         return all(name in defaults and is_constant(defaults[name]) for name in gained)
 
     def _pinned(self, prefix: bytes, name: Name) -> dict[str, bytes]:
-        defaults = self._store.read(DEFAULTS)
-        return {key[2]: defaults[key] for key in defaults if key[:2] == (prefix, name)}
+        return self._pins.get((prefix, name), {})
 
     def _refuse_lost_defaults(self, prefix: bytes, schema: Schema) -> None:
         """Refuse a version that would lose a pinned default, which ``__setstate__`` and constructors never see."""

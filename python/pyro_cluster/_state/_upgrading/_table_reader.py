@@ -48,6 +48,16 @@ class EntryReader:
         self._application.undeclared |= schema.upgrade.undeclared
         return value
 
+    def pinned_defaults(self) -> dict[tuple[bytes, Name], dict[str, bytes]]:
+        """Return the stored defaults by schema prefix and class, and then by field."""
+        table = self._store.read(DEFAULTS)
+        pinned: dict[tuple[bytes, Name], dict[str, bytes]] = {}
+        for key in table:
+            match key:
+                case prefix, name, field:  # The keys of examples have two parts.
+                    pinned.setdefault((prefix, name), {})[field] = table[key]
+        return pinned
+
     def pin_defaults(self) -> None:
         """Add to the open delta the defaults of the fields that stored schemas lack."""
         self.schemas.record_versions()

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Mapping
 from typing import Any
 
 from .._storing._pickling import Loaded, Name, Pickle
@@ -35,8 +35,8 @@ class TableUpgrader:
     def decode(self, stored: bytes) -> Any:
         return self._reader.decode(stored)
 
-    def note_arrival(self, entries: Collection[bytes]) -> None:
-        self._check.note_arrival(entries)
+    def note_arrival(self, table: int, entries: Mapping[Any, bytes]) -> None:
+        self._check.note_arrival(table, entries)
 
     def check_arrivals(self) -> None:
         self._check.check()
