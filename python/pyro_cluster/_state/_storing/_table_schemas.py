@@ -18,13 +18,15 @@ class StoredSchemas:
     def __init__(self, store: Store) -> None:
         self._store = store
         self.texts: dict[bytes, bytes] = {}
-        """The schemas by their prefixes."""
+        """The schemas by their prefixes. The dict only grows: any other change replaces it."""
         self._prefixes: dict[bytes, bytes] = {}  # the inverse of texts
 
     def reload(self) -> None:
         """Read the schemas from the store again. It may have lost or gained some, and reused their numbers."""
         stored = self._store.read(SCHEMAS) if SCHEMAS in self._store.sizes else {}
-        self.texts = {prefix: stored[prefix] for prefix in stored}
+        texts = {prefix: stored[prefix] for prefix in stored}
+        if texts != self.texts:
+            self.texts = texts
         self._prefixes = {text: prefix for prefix, text in self.texts.items()}
 
     def prefix_for(self, text: bytes) -> bytes:
@@ -36,5 +38,7 @@ class StoredSchemas:
     def put(self, prefix: bytes, text: bytes) -> None:
         self._store.edit(SCHEMAS)[prefix] = text
         self._store.update(self._store.rest, self._store.sizes | {SCHEMAS: 0})
+        if prefix in self.texts:
+            self.texts = self.texts.copy()
         self.texts[prefix] = text
         self._prefixes[text] = prefix

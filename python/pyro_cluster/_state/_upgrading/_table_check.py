@@ -174,7 +174,7 @@ class EntryCheck:
 
             # A version that has served before is a rollback. Any other may have moved the field.
             has_other_fields = bool(set(now.layout) - set(old) - pinned.keys())
-            may_have_moved = (has_other_fields or now.migrates) and not self._schemas.has_served(now)
+            may_have_moved = (has_other_fields or now.migrates) and not self._schemas.history(now).has_served
             for field, stored in pinned.items():
                 if field not in now.layout and field not in now.private_defaults:
                     is_lost = may_have_moved

@@ -8,6 +8,7 @@ must load both to the same value.
 
 from __future__ import annotations
 
+import functools
 import reprlib
 from collections.abc import Callable, Iterable
 from pickle import UnpicklingError
@@ -45,13 +46,19 @@ class Examples:
 
     def check(self, all_entries: Callable[[], Iterable[bytes]]) -> None:
         """Raise UnpicklingError if this version would change what an earlier one has made of the entries."""
+
+        @functools.cache
+        def live() -> set[Schema]:
+            prefixes = {entry[:PREFIX_BYTES] for entry in all_entries()}
+            return set(map(self._reader.schemas.of, prefixes))
+
         for encoded in self._stored().values():
             if encoded not in self._accepted:
                 for before, after in self._codec.unpickle(encoded[PREFIX_BYTES:]).value:
-                    self._check(before, after, all_entries)
+                    self._check(before, after, live)
                 self._accepted.add(encoded)
 
-    def _check(self, before: bytes, after: bytes, all_entries: Callable[[], Iterable[bytes]]) -> None:
+    def _check(self, before: bytes, after: bytes, live: Callable[[], set[Schema]]) -> None:
         schemas = self._reader.schemas
         old, migrated = schemas.of(before), schemas.of(after)
         if not self._round_trip.tolerated.isdisjoint(old.suspects):
@@ -67,13 +74,12 @@ class Examples:
         if difference is None:
             return
 
-        live = {schemas.of(prefix) for prefix in {entry[:PREFIX_BYTES] for entry in all_entries()}}
         # A definition does not cover all that a migration depends on, such as a global constant. So a version that
         # seems to be the previous one, and reads an entry otherwise, is a new one.
         seems_unchanged = not migrated.upgrade.changes
-        has_served = all(map(schemas.has_served, old.classes.values()))
-        is_rollback = has_served and not seems_unchanged and not _has_written(migrated, live)
-        if old in live and not is_rollback:
+        has_served = all(schemas.history(now).has_served for now in old.classes.values())
+        is_rollback = has_served and not seems_unchanged and not _has_written(migrated, live())
+        if old in live() and not is_rollback:
             classes = ", ".join(now.name for now in old.classes.values())
             raise UnpicklingError(
                 f"this version reads older entries with {classes} otherwise than the previous version does "
@@ -92,7 +98,8 @@ class Examples:
         for key in stored.keys() - wanted.keys():
             del table[key]
         for key, encoded in wanted.items():
-            table[key] = encoded
+            if stored.get(key) != encoded:
+                table[key] = encoded
         self._store.update(self._store.rest, self._store.sizes | {DEFAULTS: 0})
         self._accepted.update(wanted.values())
 

@@ -8,15 +8,15 @@ from __future__ import annotations
 
 import contextlib
 import functools
-import itertools
 import json
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from typing import Any
 
 from .._storing._allowlist import is_record_class
 from .._storing._pickling import Loaded, Name
 from .._storing._table_schemas import PREFIX_BYTES, StoredSchemas
 from ._application import Application, layout_of
+from ._class_history import ClassHistory
 from ._classes import Definition, RecordClass, examine
 from ._upgrade import Upgrade
 
@@ -53,8 +53,9 @@ class Schema:
     @functools.cached_property
     def upgrade(self) -> Upgrade:
         written = {name: (now.cls, self.written[name]) for name, now in self.classes.items()}
-        incomplete = {now.cls for now in self.classes.values() if self._schemas.has_served(now, in_release=True)}
-        later_fields = {name: self._schemas.fields_since(now, self.written[name]) for name, now in self.classes.items()}
+        history = self._schemas.history
+        incomplete = {now.cls for now in self.classes.values() if history(now).has_served_in_release}
+        later_fields = {name: history(now).fields_since(self.written[name]) for name, now in self.classes.items()}
         return Upgrade(written, incomplete, later_fields)
 
     @functools.cached_property
@@ -79,6 +80,9 @@ class Schemas:
         self._application, self._stored = application, stored
         self._own_texts: dict[tuple[object, ...], bytes] = {}
         self._by_text: dict[bytes, Schema] = {}
+        self._histories: dict[RecordClass, ClassHistory] = {}
+        # The histories cover the first _indexed_count schemas of the dict _indexed_texts.
+        self._indexed_texts, self._indexed_count = stored.texts, 0
 
     def all(self) -> dict[bytes, Schema]:
         """Return the schemas by their prefixes."""
@@ -103,44 +107,29 @@ class Schemas:
             self._own_texts[names] = json.dumps(schema).encode()
         return self._own_texts[names]
 
-    def has_served(self, now: RecordClass, in_release: bool = False) -> bool:
-        """Report whether the state has been served with today's version of a class before."""
-        schemas = (schema for schema in self.all().values() if schema.is_from_release or not in_release)
-        return any(_is_version(now, written) for written in _definitions_in(schemas, now))
+    def history(self, now: RecordClass) -> ClassHistory:
+        return self._all_histories().get(now) or ClassHistory(now)
 
-    def fields_since(self, now: RecordClass, written: Definition) -> set[str]:
-        """Return the fields of a class that have first appeared in the state after one of its versions."""
-        by_prefix = self.all()
-        versions = _definitions_in((by_prefix[prefix] for prefix in sorted(by_prefix)), now)
-        earlier = itertools.takewhile(lambda version: version != written, versions)
-        return _fields_of(versions) - _fields_of([*earlier, written])
+    def _all_histories(self) -> dict[RecordClass, ClassHistory]:
+        texts = self._stored.texts
+        if texts is not self._indexed_texts:
+            self._histories, self._indexed_texts, self._indexed_count = {}, texts, 0
+        # Two threads that load entries may add the same schema, which does no harm.
+        for number in range(self._indexed_count, len(texts)):
+            schema = self.of(number.to_bytes(PREFIX_BYTES, "big"))
+            for name, now in schema.classes.items():
+                history = self._histories.setdefault(now, ClassHistory(now))
+                history.add(schema.written[name], schema.is_from_release)
+            self._indexed_count = number + 1
+        return self._histories
 
     def excused(self, schema: Schema) -> list[type]:
         """Return the classes of a schema whose entries may have been unstable all along."""
-        excused = []
-        for name, now in schema.classes.items():
-            # Schemas of release 0.4 do not record instability, so prefer the definitions recorded since then.
-            recorded = [each for each in _definitions_in(self.all().values(), now) if each.code is not None]
-            if any(map(now.may_always_have_changed, recorded or [schema.written[name]])):
-                excused.append(now.cls)
-        return excused
+        classes = schema.classes.items()
+        return [now.cls for name, now in classes if self.history(now).may_always_have_changed(schema.written[name])]
 
     def record_versions(self) -> None:
         """Give today's version of each class a schema, so that later ones know of it even if it writes no entry."""
-        schemas = list(self.all().values())
-        for now in dict.fromkeys(now for schema in schemas for now in schema.classes.values()):
-            if self._application.definition_of(now.cls) not in _definitions_in(schemas, now):
+        for now, history in list(self._all_histories().items()):
+            if self._application.definition_of(now.cls) not in history:
                 self._stored.prefix_for(self.text_for({(now.cls.__module__, now.name): now.cls}))
-
-
-def _definitions_in(schemas: Iterable[Schema], now: RecordClass) -> list[Definition]:
-    return [schema.written[name] for schema in schemas for name, each in schema.classes.items() if each is now]
-
-
-def _fields_of(versions: Iterable[Definition]) -> set[str]:
-    return {name for version in versions for name in version.layout or ()}
-
-
-def _is_version(now: RecordClass, written: Definition) -> bool:
-    has_same_code = written.code is None or (written.kind, written.code) == (now.kind, now.definition.code)
-    return written.layout == now.layout and has_same_code

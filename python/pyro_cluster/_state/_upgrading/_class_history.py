@@ -1,0 +1,51 @@
+"""The versions of one class that the schemas of a store record."""
+
+from __future__ import annotations
+
+from ._classes import Definition, RecordClass
+
+
+class ClassHistory:
+    """Answers questions about all versions of a class without a scan, since each schema asks them."""
+
+    def __init__(self, now: RecordClass) -> None:
+        self._now = now
+        self.has_served = False
+        """Whether the state has been served with today's version of the class before."""
+        self.has_served_in_release = False
+        """Whether release 0.4 has done so."""
+        self._positions: dict[str, int] = {}  # the order of the versions, by their repr
+        self._first_with_field: dict[str, int] = {}
+        self._latest_code: int | None = None
+        self._unstable_codes: set[int | None] = set()
+
+    def add(self, written: Definition, is_from_release: bool) -> None:
+        """Take note of the definition in the next schema."""
+        now = self._now
+        has_same_code = written.code is None or (written.kind, written.code) == (now.kind, now.definition.code)
+        if written.layout == now.layout and has_same_code:
+            self.has_served = True
+            self.has_served_in_release |= is_from_release
+
+        position = self._positions.setdefault(repr(written), len(self._positions))
+        for name in written.layout or ():
+            self._first_with_field.setdefault(name, position)
+
+        if written.code is not None:
+            self._latest_code = written.code
+        if written.unstable:
+            self._unstable_codes.add(written.code)
+
+    def __contains__(self, definition: Definition) -> bool:
+        return repr(definition) in self._positions
+
+    def fields_since(self, written: Definition) -> set[str]:
+        """Return the fields that have first appeared in the state after one of the versions."""
+        position = self._positions.get(repr(written), len(self._positions))
+        return {name for name, first in self._first_with_field.items() if first > position}
+
+    def may_always_have_changed(self, written: Definition) -> bool:
+        """Report whether the entries of one version may have been unstable all along."""
+        if self._latest_code is None:  # Schemas of release 0.4 do not record instability.
+            return self._now.may_always_have_changed(written)
+        return self._now.definition.code in self._unstable_codes
