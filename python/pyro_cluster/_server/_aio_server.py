@@ -86,6 +86,7 @@ class Server:
         state_version: int = 0,
         zone: str | None = None,
         weight: int = 1,
+        tolerate: Iterable[type] = (),
     ) -> None:
         self.name = name
         self._cluster = cluster

@@ -49,6 +49,7 @@ class Options:
     state_version: int
     zone: str | None
     weight: int
+    tolerate: Iterable[type]
 
     def __post_init__(self) -> None:
         self._check_types()
@@ -106,6 +107,7 @@ class Options:
             "allow": bool(self.allow),
             "max_table_bytes": self.max_table_bytes != MAX_TABLE_BYTES,
             "state_version": self.state_version != 0,
+            "tolerate": bool(self.tolerate),
         }
         for option, is_given in given.items():
             if is_given:

@@ -63,11 +63,12 @@ class Replica:
         max_table_bytes: int = MAX_TABLE_BYTES,
         has_atomic: bool = False,
         state_version: int = 0,
+        tolerate: Iterable[type] = (),
     ) -> None:
         self._name = name
         self._runner = runner
         self._call_lock = threading.Lock()  # guards the next six
-        self._state = ReplicaState(name, initial, allow, max_table_bytes, has_atomic, state_version)
+        self._state = ReplicaState(name, initial, allow, max_table_bytes, has_atomic, state_version, tolerate)
         self._last_resync = 0  # the serial of the connection that last called set_state
         self._outbox = Outbox(name, lambda token, topic, delay: self.may_publish(token, topic, delay))
         self._reported_notes: list[str] = []

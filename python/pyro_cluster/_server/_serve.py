@@ -79,6 +79,7 @@ def serve(
     state_version: int = 0,
     zone: str | None = None,
     weight: int = 1,
+    tolerate: Iterable[type] = (),
 ) -> None:
     """Serve an object until SIGTERM or SIGINT, then shut down gracefully and return.
 
@@ -142,6 +143,10 @@ def serve(
             zones. By default it is in no zone. This excludes `replicated`.
         weight: This server's share of the calls, relative to the other members, from 1 to 1,000,000. The default is 1.
             This excludes `replicated`.
+        tolerate: Classes whose stored records are loaded although a check refuses them. The refusal becomes a note in
+            the status. This can lose data, so save the state first, and read
+            `docs/state-reference.md#overriding-a-refusal`. It overrides neither `allow` nor `state_version`. By
+            default it names no class. This needs `replicated`.
 
     Raises:
         TypeError: An argument has the wrong type, or `obj` is a class, has no public methods, has an unsupported type
@@ -236,6 +241,7 @@ class Server:
         state_version: int = 0,
         zone: str | None = None,
         weight: int = 1,
+        tolerate: Iterable[type] = (),
     ) -> None:
         if not isinstance(name, str):
             raise TypeError(f"the name comes first, and is a string: got {name!r}")
@@ -263,7 +269,9 @@ class Server:
             _health.check_function(health)
         self._replica: Replica | None = None
         if replicated:
-            self._replica = Replica(name, obj, self._runner, allow, max_table_bytes, has_atomic, state_version)
+            self._replica = Replica(
+                name, obj, self._runner, allow, max_table_bytes, has_atomic, state_version, tolerate
+            )
         self._new_contract = new_contract_by_variable() or new_contract
         if max_concurrency != 1 and not replicated:
             _warn_of_multiplex(name)

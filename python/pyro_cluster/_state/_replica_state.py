@@ -13,9 +13,11 @@ from ._upgrading._upgrader import ClassUpgrader
 MAX_TABLE_BYTES = 256 << 20
 
 
-def new_codec(initial: object, allow: Iterable[Allowed] = (), state_version: int = 0) -> StateCodec:
+def new_codec(
+    initial: object, allow: Iterable[Allowed] = (), state_version: int = 0, tolerate: Iterable[type] = ()
+) -> StateCodec:
     """Return a codec that also loads the states of other versions of the classes."""
-    return StateCodec(initial, allow, state_version, ClassUpgrader)
+    return StateCodec(initial, allow, state_version, lambda codec: ClassUpgrader(codec, tolerate))
 
 
 class ReplicaState(StoredObject):
@@ -29,6 +31,7 @@ class ReplicaState(StoredObject):
         max_table_bytes: int = MAX_TABLE_BYTES,
         has_atomic: bool = False,
         state_version: int = 0,
+        tolerate: Iterable[type] = (),
     ) -> None:
-        codec = new_codec(initial, allow, state_version)
+        codec = new_codec(initial, allow, state_version, tolerate)
         super().__init__(name, initial, codec, Misuse, max_table_bytes, has_atomic)

@@ -79,6 +79,7 @@ class AllowList:
     def __init__(self, served: type, allow: Iterable[Allowed] = ()) -> None:
         self._package = served.__module__.partition(".")[0]
         self._packages: list[str] = []
+        self._named: list[object] = []
         self._owned: dict[type, bool] = {}
         self._resolved: dict[tuple[str, str], Any] = {("builtins", "getattr"): _restricted_getattr}
         if isinstance(allow, str) or not isinstance(allow, Iterable):
@@ -88,6 +89,7 @@ class AllowList:
                 self._packages.append(item + ".")
             elif hasattr(item, "__qualname__"):
                 self._resolved[item.__module__, item.__qualname__] = item
+                self._named.append(item)
             else:
                 raise TypeError(f"allow has {item!r}: want a class, a function or the name of a package")
 
@@ -119,6 +121,10 @@ class AllowList:
 
     def _is_listed(self, module: str) -> bool:
         return (module + ".").startswith(tuple(self._packages))
+
+    def names(self, cls: type) -> bool:
+        """Report whether ``allow`` has the class itself, and not only its package."""
+        return cls in self._named
 
     def owns(self, cls: type) -> bool:
         """Report whether a class belongs to the application."""

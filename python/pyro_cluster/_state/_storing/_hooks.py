@@ -29,7 +29,7 @@ class Upgrader(Protocol):
 
     @property
     def revision(self) -> int:
-        """Changes whenever ``describe`` would say something else about the same classes."""
+        """Changes whenever ``describe`` would say something else about the same classes, or a check adds a note."""
 
     def describe(self, found: Mapping[Name, Any]) -> dict[str, Any]:
         """Return the keys of a state's header that say how the classes in its pickle are defined."""

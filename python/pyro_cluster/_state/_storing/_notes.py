@@ -19,6 +19,7 @@ class Notes:
         self._logged: set[str] = set()
         self._lasting: list[str] = []
         self._of_state: list[str] = []
+        self._revision = codec.upgrader.revision
         self._table_names = _table_names(initial)
 
     def all(self) -> list[str]:
@@ -36,14 +37,19 @@ class Notes:
             self._logged.add(text)
             log.warning("%s: %s", self._name, text)
 
+    @property
+    def are_outdated(self) -> bool:
+        return self._revision != self._codec.upgrader.revision
+
     def follow(self, obj: object) -> None:
-        """Renew the notes about the state, after it was loaded or has got other tables."""
+        """Renew the notes about the state, after it was loaded or has got other tables, or if they are outdated."""
         self._table_names |= _table_names(obj)
         notes = [
             f"{name} is stored as a dict, and stays one until a method runs self.{name} = pc.Table(self.{name})"
             for name in sorted(self._table_names)
             if isinstance(getattr(obj, name, None), dict)
         ]
+        self._revision = self._codec.upgrader.revision
         notes += self._codec.upgrader.notes()
         self._of_state = notes
         for text in notes:

@@ -224,7 +224,7 @@ class StoredObject:
         has_other_tables = saved.tables.keys() != self._tables.keys()
         self._tables, self._savepoint, self._after_reads = saved.tables, saved.rest, False
         self._checks.follow_tables(self._object, self._tables)
-        if has_other_tables:
+        if has_other_tables or self._notes.are_outdated:
             self._notes.follow(self._object)
         if len(saved.rest) > _LARGE_STATE:
             self._notes.log(

@@ -12,6 +12,7 @@ from typing import Any
 
 from .._storing._allowlist import is_record_class
 from .._storing._graph import slots
+from .._storing._pickling import Pickle
 from .._storing._table import Table
 from ._classes import examine, held_values
 
@@ -24,13 +25,16 @@ _Contents = Callable[[Any], list[Any]]
 _Pairs = list[tuple[Any, Any]]
 
 
-def declared_difference(one: object, other: object) -> str | None:
-    """Describe the first difference between two values, without the fields that their classes do not declare."""
-    in_pickle = Comparison(one, {}, lambda _: False).difference(other)
+def declared_difference(one: object, other: object, exempt: Callable[[type], bool] | None = None) -> str | None:
+    """Describe the first difference between two values, without the fields that their classes do not declare.
+
+    Of a record whose class is ``exempt``, only the records of other classes within it are compared.
+    """
+    in_pickle = Comparison(one, {}, lambda _: False, exempt=exempt).difference(other)
     if in_pickle is None:  # what is not saved, such as the time of the load, may differ
         return None
     try:
-        return Comparison(one, {}, lambda _: False, _declared_contents).difference(other)
+        return Comparison(one, {}, lambda _: False, _declared_contents, exempt).difference(other)
     except TypeError:  # an attribute that is not saved, such as a lock, cannot be compared
         return in_pickle
 
@@ -44,7 +48,9 @@ class Comparison:
         seen: MutableMapping[int, object],
         is_apart: Callable[[type], bool],
         contents: _Contents | None = None,
+        exempt: Callable[[type], bool] | None = None,
     ) -> None:
+        self._exempt = exempt
         self._record = record
         self._contents = contents or _contents
         self._seen = seen  # the references keep the ids unique
@@ -78,7 +84,8 @@ class Comparison:
             if original is not record and _chooses_state(original):
                 within.append((original, copied))
                 continue
-            parts = _paired_parts(original, copied, contents)
+            is_exempt = self._is_exempt(type(original))
+            parts = _paired_parts(original, copied, self._records_within if is_exempt else contents)
             if parts is None:
                 return f"{reprlib.repr(original)} becomes {reprlib.repr(copied)}"
             if parts:
@@ -87,6 +94,14 @@ class Comparison:
         self._seen.update(seen)
         later += within
         return None
+
+    def _is_exempt(self, cls: type) -> bool:
+        return self._exempt is not None and is_record_class(cls) and self._exempt(cls)
+
+    def _records_within(self, value: object) -> list[Any]:
+        parts = [part for _, part in sorted(Pickle(value).parts().values())]
+        classes = {part for part in parts if is_record_class(part) and not self._is_exempt(part)}
+        return [part for part in parts if type(part) in classes]
 
     def _skips(self, value: object) -> bool:
         cls = type(value)

@@ -7,9 +7,10 @@ from typing import Any, Protocol
 
 from .._storing._allowlist import AllowList, is_record_class
 from .._storing._hooks import UnstableRecord
-from .._storing._pickling import Loaded, Pickle
+from .._storing._pickling import Loaded, Name, Pickle
 from ._classes import examine, held_values
-from ._comparison import Comparison
+from ._comparison import Comparison, declared_difference
+from ._refusals import Refusals
 
 Unstable = dict[type, str]
 """Classes whose records change, each with an example."""
@@ -24,8 +25,8 @@ class Copier(Protocol):
 class RoundTrip:
     """Checks the records of one application."""
 
-    def __init__(self, allowed: AllowList) -> None:
-        self._allowed = allowed
+    def __init__(self, allowed: AllowList, refusals: Refusals) -> None:
+        self._allowed, self._refusals = allowed, refusals
         self.tolerated: set[type] = set()
         """Classes whose records have been unstable all along. Refusing them would stop all writes."""
 
@@ -44,7 +45,7 @@ class RoundTrip:
         suspects = [cls for cls in suspects if cls not in self.tolerated]
         if suspects:
             for cls, example in _unstable(saved, copy, suspects, copier).items():
-                raise UnstableRecord(cls, explain(cls, f" ({example})"))
+                self.evaluate(cls, example, excused=())
 
     def adopt(self, value: object, suspects: Collection[type], excused: Collection[type], copier: Copier) -> None:
         """Check that an existing value survives a round trip, and tolerate the ``excused`` classes if it does not."""
@@ -52,10 +53,22 @@ class RoundTrip:
         for cls, example in _unstable(saved, copier.load(saved.data), suspects, copier).items():
             self.evaluate(cls, example, excused)
 
+    def check_alike(
+        self, one: object, other: object, names: Iterable[Name], suspects: Collection[type], excused: Collection[type]
+    ) -> None:
+        """Check that two loads of an entry have the same values. ``names`` are those in its pickle."""
+        unstable = [cls for cls in suspects if cls in excused]
+        others = [cls for cls in suspects if cls not in excused and cls not in self._refusals.declared]
+        if unstable and declared_difference(one, other):
+            self.tolerated.update(unstable)
+        if difference := self._refusals.difference(one, other, names, unstable):
+            for cls in others:
+                self.evaluate(cls, difference, excused)
+
     def evaluate(self, cls: type, example: str, excused: Collection[type]) -> None:
         """Raise UnstableRecord for a class that changes its stored records, unless it may always have done so."""
         if cls not in excused:
-            raise UnstableRecord(cls, explain(cls, f" ({example})"))
+            self._refusals.refuse(cls, UnstableRecord(cls, explain(cls, f" ({example})")))
         self.tolerated.add(cls)
 
 

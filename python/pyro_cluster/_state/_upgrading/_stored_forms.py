@@ -9,6 +9,7 @@ from typing import Any
 
 from .._storing._graph import slots
 from ._classes import Definition, RecordClass, held_values
+from ._refusals import ApparentRename
 from ._stored import StoredRecord, named_values
 
 _OTHER_KIND = "keep the class as it was, give the new one a new name, and convert the records in a method"
@@ -166,7 +167,7 @@ def check_enum(now: RecordClass, written: Definition) -> None:
 def check_rename(cls: type, vanished: Collection[str], appeared: Collection[str]) -> None:
     """Refuse what may be a renamed attribute, which would start empty."""
     if vanished and appeared:
-        raise UnpicklingError(
+        raise ApparentRename(
             f"the stored {cls.__qualname__} has {', '.join(vanished)}, and this version has {', '.join(appeared)} "
             "instead: move the data to its new name in __setstate__, or delete it there"
         )

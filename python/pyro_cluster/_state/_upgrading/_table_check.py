@@ -31,7 +31,7 @@ class EntryCheck:
     def __init__(self, application: Application, entries: EntryCodec, reader: EntryReader, store: Store) -> None:
         self._codec, self._round_trip = application.codec, application.round_trip
         self._entries, self._reader, self._store = entries, reader, store
-        self._schemas = reader.schemas
+        self._schemas, self._refusals = reader.schemas, application.refusals
         self._arrived: set[bytes] = set()  # schema prefixes of the entries received since the last check
         self._unchecked: dict[int, dict[Any, bytes]] = {}  # the entries received since then, by table and key
         self._pins: dict[tuple[bytes, Name], dict[str, bytes]] = {}  # the pinned defaults, by schema prefix and class
@@ -117,7 +117,12 @@ class EntryCheck:
 
     def _check_entry(self, stored: bytes, schema: Schema) -> None:
         value = self._reader.decode(stored, checking=True)
-        upgraded = self._entries.pickle(value).data
+        try:
+            upgraded = self._entries.pickle(value).data
+        except Exception as error:  # noqa: BLE001 - __getstate__ may raise anything
+            problem = UnpicklingError(f"a loaded entry cannot be saved again: {describe_failed_load(error)}")
+            self._refusals.refuse_together([now.cls for now in schema.classes.values()], problem)
+            return
         if upgraded == stored[PREFIX_BYTES:]:
             return
         if schema.suspects:
@@ -131,9 +136,8 @@ class EntryCheck:
         self._round_trip.adopt(value, schema.suspects, self._excused[schema], EntryCopier(self._entries, self._codec))
 
         again = self._reader.decode(stored)
-        if self._entries.pickle(again).data != upgraded and (difference := declared_difference(value, again)):
-            for cls in schema.suspects:
-                self._round_trip.evaluate(cls, difference, self._excused[schema])
+        if self._entries.pickle(again).data != upgraded:
+            self._round_trip.check_alike(value, again, schema.written, schema.suspects, self._excused[schema])
 
     def _sample_suffices(self, prefix: bytes, schema: Schema) -> bool:
         """Report whether all entries of a schema load if some do. The application's code may fail for any one."""
@@ -170,7 +174,7 @@ class EntryCheck:
             if now.is_positional:
                 for field, default in defaults.items():
                     if not is_constant(default):
-                        raise varying_default(name, field)
+                        self._refusals.refuse(now.cls, varying_default(name, field))
 
             # A version that has served before is a rollback. Any other may have moved the field.
             has_other_fields = bool(set(now.layout) - set(old) - pinned.keys())
@@ -183,10 +187,11 @@ class EntryCheck:
                 else:
                     is_lost = False
                 if is_lost:
-                    raise UnpicklingError(
+                    error = UnpicklingError(
                         f"older entries have {now.name}.{field} only as a default, which this version would "
                         "lose: first let a method of the previous version, not a read_only one, touch all entries"
                     )
+                    self._refusals.refuse(now.cls, error)
 
     def _name_struct_fields(self) -> None:
         """Add the names of a Struct's fields to the schemas of release 0.4, which has stored only their values.

@@ -33,6 +33,7 @@ class Examples:
     def __init__(self, application: Application, entries: EntryCodec, reader: EntryReader, store: Store) -> None:
         self._codec, self._round_trip = application.codec, application.round_trip
         self._entries, self._reader, self._store = entries, reader, store
+        self._refusals = application.refusals
         self._accepted: set[bytes] = set()
         # Example entries, by schema prefix and then by how much the upgrade changes their size.
         self._chosen: dict[bytes, dict[int, bytes]] = {}
@@ -68,7 +69,8 @@ class Examples:
         except Exception:  # noqa: BLE001 - if the entry still exists, its own check reports this
             return
         try:
-            difference = declared_difference(self._reader.decode(after), value)
+            libraries = old.written if self._may_blame_libraries(before, value, migrated) else ()
+            difference = self._refusals.difference(self._reader.decode(after), value, libraries)
         except Exception as error:  # noqa: BLE001 - it is reported below
             difference = f"what that has made of one does not load: {reprlib.repr(error)}"
         if difference is None:
@@ -81,12 +83,21 @@ class Examples:
         is_rollback = has_served and not seems_unchanged and not _has_written(migrated, live())
         if old in live() and not is_rollback:
             classes = ", ".join(now.name for now in old.classes.values())
-            raise UnpicklingError(
+            refusal = UnpicklingError(
                 f"this version reads older entries with {classes} otherwise than the previous version does "
                 f"({difference}): let its __setstate__ and defaults give the first of these values, also if that came "
                 "from a clock, or first let a method of the previous version, not a read_only one, touch all entries. "
                 "If the first value is wrong, do neither: then a version converts wrongly, and needs to be corrected"
             )
+            self._refusals.refuse_together([now.cls for now in old.classes.values()], refusal)
+
+    def _may_blame_libraries(self, before: bytes, value: object, migrated: Schema) -> bool:
+        """Report whether the objects of libraries in an example may differ. A new migration must not change them."""
+        changed = [change.now.cls for change in migrated.upgrade.changes.values()]
+        if all(map(self._refusals.is_internal, changed)):
+            return True
+        loaded_again = self._reader.decode(before)
+        return declared_difference(loaded_again, value) is not None
 
     def record(self) -> None:
         """Add this version's examples to the open delta, in place of the earlier ones."""

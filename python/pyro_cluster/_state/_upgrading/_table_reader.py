@@ -41,7 +41,7 @@ class EntryReader:
             if (prefix, name, field) in pinned:
                 return self.decode(pinned[prefix, name, field], checking)
             if checking and dumps(default()) != dumps(default()):
-                raise varying_default(name, field)
+                self._application.refusals.refuse(schema.classes[name].cls, varying_default(name, field))
             return default()
 
         value = schema.upgrade.load(pickled, schema.unpickle, None, choose)

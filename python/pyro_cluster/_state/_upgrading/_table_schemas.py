@@ -56,7 +56,7 @@ class Schema:
         history = self._schemas.history
         incomplete = {now.cls for now in self.classes.values() if history(now).has_served_in_release}
         later_fields = {name: history(now).fields_since(self.written[name]) for name, now in self.classes.items()}
-        return Upgrade(written, incomplete, later_fields)
+        return Upgrade(written, self._application.refusals, incomplete, later_fields)
 
     @functools.cached_property
     def suspects(self) -> list[type]:
@@ -96,7 +96,7 @@ class Schemas:
 
     def text_for(self, found: Mapping[Name, Any]) -> bytes:
         """Return this version's schema for the classes and functions in a pickle."""
-        names = len(self._application.round_trip.tolerated), *found
+        names = self._application.revision, *found
         if names not in self._own_texts:
             in_order = dict(sorted(found.items()))
             schema = {

@@ -18,6 +18,7 @@ from typing import Any, NamedTuple
 from .._storing._graph import dict_of, is_mutable, reachable
 from .._storing._pickling import Loaded, Name, describe
 from ._classes import Definition, RecordClass, examine, held_values
+from ._refusals import Refusals
 from ._stored import StoredRecord, stored_records
 from ._stored_forms import check_enum, check_form, check_rename, check_state
 
@@ -54,6 +55,7 @@ class Upgrade:
     def __init__(
         self,
         written: Mapping[Name, tuple[type, Definition]],
+        refusals: Refusals,
         incomplete: Collection[type] = (),
         later_fields: Mapping[Name, Collection[str]] | None = None,
     ) -> None:
@@ -62,6 +64,7 @@ class Upgrade:
             for name, (cls, definition) in written.items()
             if definition != examine(cls).definition
         }
+        self._refusals = refusals
         self._incomplete = incomplete
         self._later_fields = later_fields or {}
         self.undeclared: set[str] = set()
@@ -82,12 +85,16 @@ class Upgrade:
             record = parts[position]
             if type(record) is not change.now.cls:  # a __new__ or an allowed function has made something else
                 continue
-            check_state(stored_record.loaded_state(parts), change.now, change.written)
+            checking = self._refusals.checking(change.now.cls)
+            with checking:
+                check_state(stored_record.loaded_state(parts), change.now, change.written)
             names = list(stored_record.form().names)
-            _check_loaded(record, change, names)
+            with checking:
+                _check_loaded(record, change, names)
             if change.now.kind == "pydantic":
-                _check_private_leftovers(record, change, names)
-                _complete_model(record, names, functools.partial(choose, change.name))
+                with checking:
+                    _check_private_leftovers(record, change, names)
+                _complete_model(record, names, functools.partial(choose, change.name), self._refusals)
             if record is loaded.value and type(record) is served:
                 continue
             if self._complete(record, change, names, choose):
@@ -100,12 +107,14 @@ class Upgrade:
         """Return the records of changed classes, by their position in the pickle."""
         for _, now, written in self.changes.values():
             if "enum" in (now.kind, written.kind):
-                check_enum(now, written)
+                with self._refusals.checking(now.cls):
+                    check_enum(now, written)
         found = {}
         for position, record in stored_records(pickled).items():
             change = self.changes.get(record.class_name)
             if change is not None and change.now.kind != "enum":
-                check_form(record, change.now, change.written)
+                with self._refusals.checking(change.now.cls):
+                    check_form(record, change.now, change.written)
                 found[position] = change, record
         return found
 
@@ -137,7 +146,8 @@ class Upgrade:
         kept = [name for name in dropped if name in present]
         # A __setstate__ that this version has not touched cannot have moved or deleted a field on purpose.
         has_old_migration = now.migrates and written.code == now.definition.code
-        check_rename(now.cls, dropped if has_old_migration else kept, unmaintained)
+        with self._refusals.checking(now.cls):
+            check_rename(now.cls, dropped if has_old_migration else kept, unmaintained)
         if now.fields and written.layout is not None:
             self.undeclared.update(f"{now.name}.{name}" for name in kept)
 
@@ -148,9 +158,7 @@ class Upgrade:
             elif default := now.defaults.get(name):
                 object.__setattr__(record, name, choose(change.name, name, functools.partial(default, record)))
             elif self._is_required(change, name) and not hasattr(record, name):
-                raise UnpicklingError(
-                    f"stored records lack {now.name}.{name}: give it a default, or set it in __setstate__"
-                )
+                self._refusals.refuse(now.cls, _lacks_default(now.cls, name))
         self._complete_attributes(record, change)
         return bool(new)
 
@@ -176,7 +184,8 @@ class Upgrade:
             known = {*written.assigned, *(written.layout or ())}
             for name in now.assigned:
                 if name not in known and not hasattr(record, name):
-                    raise UnpicklingError(f"stored records lack {now.name}.{name}: set it in __setstate__")
+                    error = UnpicklingError(f"stored records lack {now.name}.{name}: set it in __setstate__")
+                    self._refusals.refuse(now.cls, error)
 
     def _is_required(self, change: Change, name: str) -> bool:
         if change.written.layout is None:  # the field may be an old one that is not always assigned
@@ -227,7 +236,9 @@ def _check_private_leftovers(model: Any, change: Change, stored_names: list[str]
     check_rename(type(model), vanished, leftovers)
 
 
-def _complete_model(model: Any, stored_names: list[str], choose: Callable[[str, Callable[[], object]], object]) -> None:
+def _complete_model(
+    model: Any, stored_names: list[str], choose: Callable[[str, Callable[[], object]], object], refusals: Refusals
+) -> None:
     """Give a pydantic model what its constructor would have added for private attributes and extra fields."""
     cls: Any = type(model)
     if cls.model_config.get("extra") == "allow" and model.__pydantic_extra__ is None:
@@ -244,14 +255,19 @@ def _complete_model(model: Any, stored_names: list[str], choose: Callable[[str, 
         private[name] = vars(model).pop(name)
 
     new = [name for name in declared if name not in private]
-    check_rename(cls, [name for name in private if name not in declared], new)
+    with refusals.checking(cls):
+        check_rename(cls, [name for name in private if name not in declared], new)
     for name in new:
         if default := examine(cls).private_defaults.get(name):
             private[name] = choose(name, functools.partial(default, model))
         elif had_none and stored_names:
-            raise UnpicklingError(
-                f"stored records lack {cls.__qualname__}.{name}: give it a default, or set it in __setstate__"
-            )
+            refusals.refuse(cls, _lacks_default(cls, name))
+
+
+def _lacks_default(cls: type, name: str) -> UnpicklingError:
+    return UnpicklingError(
+        f"stored records lack {cls.__qualname__}.{name}: give it a default, or set it in __setstate__"
+    )
 
 
 def _rehash(parts: Collection[Any], completed: set[int]) -> None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
 from .._storing._allowlist import is_record_class
@@ -29,14 +29,15 @@ _Written = dict[Name, tuple[type, Definition]]
 class ClassUpgrader:
     """The ``Upgrader`` of one codec."""
 
-    def __init__(self, codec: StateCodec) -> None:
+    def __init__(self, codec: StateCodec, tolerate: Iterable[type]) -> None:
         self._codec = codec
-        self._application = Application(codec)
+        self._application = Application(codec, tolerate)
+        self._refusals = self._application.refusals
         self._round_trip = self._application.round_trip
 
     @property
     def revision(self) -> int:
-        return len(self._round_trip.tolerated)
+        return self._application.revision
 
     def describe(self, found: Mapping[Name, Any]) -> dict[str, Any]:
         layouts = {".".join(name): layout_of(each) for name, each in found.items() if layout_of(each)}
@@ -53,7 +54,7 @@ class ClassUpgrader:
             self._round_trip.check(saved, copy, suspects, trials)
 
     def load(self, header: Mapping[str, Any], pickled: bytes, unpickle: Callable[[bytes], Loaded]) -> Any:
-        upgrade = Upgrade(self._written_classes(header, pickled))
+        upgrade = Upgrade(self._written_classes(header, pickled), self._refusals)
         obj = upgrade.load(pickled, unpickle, self._codec.served)
         self._codec.initial.check_shared(obj)
         self._check_renamed_attributes(obj, header["attributes"], pickled)
@@ -72,7 +73,8 @@ class ClassUpgrader:
         stored = stored_attributes(pickled)
         leftovers = [name for name in initial.saved if name in stored and name not in known]
         new = {*initial.new_attributes(obj, known), *leftovers}
-        check_rename(self._codec.served, vanished, sorted(new))
+        with self._refusals.checking(self._codec.served):
+            check_rename(self._codec.served, vanished, sorted(new))
 
     def check_loaded(self, obj: object, header: Mapping[str, Any], pickled: bytes, tables: TableNumbers | None) -> None:
         written = self._written_classes(header, pickled)
@@ -89,7 +91,7 @@ class ClassUpgrader:
                 f"stored records have {undeclared}, which this version does not declare. They keep that, but a record "
                 "that a method builds in their place does not, as with dataclasses.replace"
             )
-        return notes
+        return notes + self._refusals.notes
 
     def _written_classes(self, header: Mapping[str, Any], pickled: bytes) -> _Written:
         if "classes" in header:
