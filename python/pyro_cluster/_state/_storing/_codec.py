@@ -44,6 +44,8 @@ class StateCodec:
         self.allowed = AllowList(self.served, allow)
         self.classes: list[type] = []
         """The classes of the records that were loaded so far."""
+        self.is_taking_over = False
+        """Whether the object is being saved as it was loaded, and not after a call."""
         self._resolvers: dict[str, Resolver] = {}
         self._verified = b"", b""  # the latest pickle that is known to load, and the state with it
         self._headers: dict[tuple[object, ...], bytes] = {}
@@ -65,17 +67,17 @@ class StateCodec:
         try:
             saved = pickle_with(obj, tables)
             if saved.data != self._verified[0]:
-                self._verified = saved.data, self._verify(saved, tables) + saved.data
+                self._verified = saved.data, self._verify(obj, saved, tables) + saved.data
         except Exception as error:
             raise self._cannot_save(obj, tables, self.initial.local, error) from error
         self.initial.check_shared(obj)
         return self._verified[1], saved
 
-    def _verify(self, saved: Pickle, tables: TableNumbers | None) -> bytes:
+    def _verify(self, obj: object, saved: Pickle, tables: TableNumbers | None) -> bytes:
         """Load a pickle as a trial, and return the header for it."""
         with contextlib.closing(Trials(self, tables)) as trials:
             copy = trials.load_bare(saved.data)
-            self.upgrader.check_saved(saved, copy, trials)
+            self.upgrader.check_saved(obj, saved, copy, trials)
         return self._header(copy.found)
 
     def _header(self, found: Mapping[Name, Any]) -> bytes:
@@ -102,7 +104,9 @@ class StateCodec:
             return tables[number]
 
         try:
-            obj = self.upgrader.load(header, pickled, lambda data: self._unpickle_object(data, module, open_and_note))
+            obj = self.upgrader.load(
+                header, pickled, lambda data: self._unpickle_object(data, module, open_and_note), check
+            )
             if check:
                 self.upgrader.check_loaded(obj, header, pickled, TableNumbers(tables) if open_table else None)
         except Exception as error:

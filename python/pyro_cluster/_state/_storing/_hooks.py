@@ -37,11 +37,14 @@ class Upgrader(Protocol):
     def check_initial(self, initial: object, found: Mapping[Name, Any]) -> None:
         """Check the object that was passed to ``serve``, whose pickle names ``found``."""
 
-    def check_saved(self, saved: Pickle, copy: Loaded, trials: Trials) -> None:
-        """Check the copy that ``trials`` has loaded from a new pickle."""
+    def check_saved(self, obj: object, saved: Pickle, copy: Loaded, trials: Trials) -> None:
+        """Check the copy that ``trials`` has loaded from a new pickle of ``obj``."""
 
-    def load(self, header: Mapping[str, Any], pickled: bytes, unpickle: Callable[[bytes], Loaded]) -> Any:
-        """Return the object of a state, with all that its version of the classes lacked."""
+    def load(self, header: Mapping[str, Any], pickled: bytes, unpickle: Callable[[bytes], Loaded], check: bool) -> Any:
+        """Return the object of a state, with all that its version of the classes lacked.
+
+        ``check`` is false for a state that this server has loaded or saved before.
+        """
 
     def check_loaded(self, obj: object, header: Mapping[str, Any], pickled: bytes, tables: TableNumbers | None) -> None:
         """Check the result of ``load``, if another server may have written the state."""

@@ -38,7 +38,7 @@ class MutableRecords:
         return self._by_class[cls]
 
     def _is_mutable_with_hash(self, cls: Any) -> bool:
-        return self._codec.allowed.owns(cls) and not _is_frozen(cls)
+        return self._codec.allowed.owns(cls) and not is_frozen(cls)
 
     def first_shared(self, shared: Iterable[int], parts: Parts) -> int | None:
         """Return the outermost of some mutable parts that must not be in two places."""
@@ -56,7 +56,7 @@ class MutableRecords:
         return False
 
 
-def _is_frozen(cls: Any) -> bool:
+def is_frozen(cls: Any) -> bool:
     """Recognize the frozen classes of dataclasses, msgspec, pydantic and attrs."""
     options = (getattr(cls, name, None) for name in ("__dataclass_params__", "__struct_config__"))
     return bool(

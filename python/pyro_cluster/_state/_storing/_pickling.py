@@ -8,7 +8,7 @@ import pickle
 from collections.abc import Callable, Mapping
 from typing import Any
 
-_PROTOCOL = 5  # fixed, so that members with different versions of Python read each other's states
+PROTOCOL = 5  # fixed, so that members with different versions of Python read each other's states
 _MAX_DEPTH = 1_000_000  # stops a __reduce__ that makes new objects without end
 
 Name = tuple[str, str]
@@ -36,7 +36,7 @@ class Pickle:
 
     def _dump(self, kind: Any, obj: object, dispatch_table: Reducers) -> None:
         file = io.BytesIO()
-        self._pickler = kind(file, _PROTOCOL)
+        self._pickler = kind(file, PROTOCOL)
         self._pickler.dispatch_table = dispatch_table
         self._pickler.dump(obj)
         self.data = file.getvalue()
@@ -84,7 +84,7 @@ _PythonPickler: Any = pickle._Pickler
 class _IterativePickler(_PythonPickler):  # type: ignore[misc]
     """Records the steps that save one object, instead of descending into its parts, and runs them from a stack."""
 
-    def __init__(self, file: io.BytesIO, protocol: int = _PROTOCOL) -> None:
+    def __init__(self, file: io.BytesIO, protocol: int = PROTOCOL) -> None:
         super().__init__(file, protocol)
         self._steps: list[_Step] | None = None  # the steps of the object being saved; None outside of save()
         self._write: Callable[[bytes], object] = self.framer.write

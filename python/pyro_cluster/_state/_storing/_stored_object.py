@@ -350,11 +350,14 @@ class StoredObject:
         # Another version's state is no savepoint: each load of it may give a new field another default.
         self._savepoint = None if check else state
         if Table._latest is not latest_table:  # __setstate__ and new attributes may have added entries or tables
+            self._codec.is_taking_over = True
             try:
                 saved = self._prepare(limited=False)
             except TypeError as error:
                 self._unload()
                 raise self._codec.cannot_load(error) from error
+            finally:
+                self._codec.is_taking_over = False
             self._checks.check_loaded(self._object, saved)
             self._keep(saved)
         self._notes.follow(self._object)

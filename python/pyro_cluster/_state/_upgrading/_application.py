@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Iterable, Mapping
 from typing import Any
 
 from .._storing._allowlist import is_record_class
 from .._storing._codec import StateCodec
-from .._storing._pickling import Name
+from .._storing._pickling import Loaded, Name
 from ._classes import Definition, examine
+from ._dropped import DroppedAttributes
 from ._refusals import Refusals
 from ._round_trip import RoundTrip
 
@@ -18,13 +20,16 @@ class Application:
         self.codec = codec
         self.refusals = Refusals(codec.allowed, tolerate)
         self.round_trip = RoundTrip(codec.allowed, self.refusals)
+        self.dropped = DroppedAttributes()
+        self.losing_members: set[type] = set()
+        """Classes whose records get lost from sets, and that are tolerated, since the state has such sets already."""
         self.undeclared: set[str] = set()
         """The fields that loaded records had, and that their class does not declare."""
 
     @property
     def revision(self) -> int:
         """Grows whenever the server learns something that changes a definition or adds a note."""
-        return len(self.round_trip.tolerated) + len(self.refusals.notes)
+        return len(self.round_trip.tolerated) + len(self.dropped) + len(self.losing_members) + len(self.refusals.notes)
 
     def definitions_of(self, found: Mapping[Name, Any]) -> list[Any]:
         """Return the value of the key "classes", for the classes and functions in a pickle."""
@@ -32,7 +37,20 @@ class Application:
         return [[*name, self.definition_of(cls).rest_as_json()] for name, cls in classes.items()]
 
     def definition_of(self, cls: type) -> Definition:
-        return examine(cls).definition._replace(unstable=cls in self.round_trip.tolerated)
+        is_unstable = cls in self.round_trip.tolerated
+        return examine(cls).definition._replace(unstable=is_unstable, dropped=self.dropped.of(cls) or None)
+
+    def migrating(self, found: Iterable[Any]) -> list[type]:
+        """Return the checked classes that decide themselves what a stored record becomes."""
+        classes = filter(is_record_class, found)
+        return [cls for cls in classes if examine(cls).migrates and not self.refusals.is_internal(cls)]
+
+    def note_dropped(self, pickled: bytes, loaded: Loaded) -> None:
+        """Note the attributes that a load has not restored."""
+        if migrating := self.migrating(loaded.found.values()):
+            # A pickle that cannot be read without its classes must not be refused for the sake of a note.
+            with contextlib.suppress(Exception):
+                self.dropped.find_in_stored(pickled, loaded, migrating)
 
 
 def layout_of(found: object) -> list[str]:

@@ -14,6 +14,9 @@ class ClassHistory:
         """Whether the state has been served with today's version of the class before."""
         self.has_served_in_release = False
         """Whether release 0.4 has done so."""
+        self.has_served_with_any_code = False
+        """Like ``has_served``, whatever the checksum was."""
+        self._dropped: dict[int | None, set[str]] = {}  # by the checksum of the code that drops them
         self._positions: dict[str, int] = {}  # the order of the versions, by their repr
         self._first_with_field: dict[str, int] = {}
         self._latest_code: int | None = None
@@ -22,10 +25,13 @@ class ClassHistory:
     def add(self, written: Definition, is_from_release: bool) -> None:
         """Take note of the definition in the next schema."""
         now = self._now
+        written = now.respell(written)
         has_same_code = written.code is None or (written.kind, written.code) == (now.kind, now.definition.code)
         if written.layout == now.layout and has_same_code:
             self.has_served = True
             self.has_served_in_release |= is_from_release
+        has_same_form = (written.layout, written.kind, written.form) == (now.layout, now.kind, now.definition.form)
+        self.has_served_with_any_code |= has_same_form or self.has_served
 
         position = self._positions.setdefault(repr(written), len(self._positions))
         for name in written.layout or ():
@@ -35,17 +41,23 @@ class ClassHistory:
             self._latest_code = written.code
         if written.unstable:
             self._unstable_codes.add(written.code)
+        self._dropped.setdefault(written.code, set()).update(written.dropped or ())
+
+    def with_dropped(self, written: Definition) -> Definition:
+        """Add to a definition the attributes that the same code was later seen to drop."""
+        return written._replace(dropped=sorted(self._dropped.get(written.code, ())) or None)
 
     def __contains__(self, definition: Definition) -> bool:
         return repr(definition) in self._positions
 
     def fields_since(self, written: Definition) -> set[str]:
         """Return the fields that have first appeared in the state after one of the versions."""
-        position = self._positions.get(repr(written), len(self._positions))
+        position = self._positions.get(repr(self._now.respell(written)), len(self._positions))
         return {name for name, first in self._first_with_field.items() if first > position}
 
     def may_always_have_changed(self, written: Definition) -> bool:
         """Report whether the entries of one version may have been unstable all along."""
         if self._latest_code is None:  # Schemas of release 0.4 do not record instability.
             return self._now.may_always_have_changed(written)
-        return self._now.definition.code in self._unstable_codes
+        # Schemas are never removed, but a class that was mended, and whose entries were rewritten, is stable again.
+        return not self._unstable_codes.isdisjoint({written.code, self._latest_code, self._now.definition.code})

@@ -28,6 +28,7 @@ Default = Callable[[Any], object]
 _LIBRARIES = sys.stdlib_module_names | {"attr", "msgspec", "pydantic"}
 _MIGRATING_HOOKS = ("__setstate__", "__reduce__", "__reduce_ex__")
 _MAX_HELPERS = 50
+_IMMUTABLE_TYPE = 1 << 8  # Py_TPFLAGS_IMMUTABLETYPE, which only classes that are written in C have
 _HEAP_TYPE = 1 << 9  # Py_TPFLAGS_HEAPTYPE, which every class made by a class statement has
 
 
@@ -41,7 +42,10 @@ class Definition(NamedTuple):
     form: str | None = None
     """The options that decide where a record keeps its values."""
     code: int | None = None
-    """A checksum of the application's code that runs when a record is loaded."""
+    """A checksum of the application's code that runs when a record is loaded.
+
+    An upgrade of Python, of a library or of this package may change it too.
+    """
     arguments: list[str] | None = None
     """The parameters of the constructor, if a pickle calls it with the application's own arguments."""
     computed: list[str] | None = None
@@ -50,6 +54,8 @@ class Definition(NamedTuple):
     """The attributes beyond the layout that the constructor assigns, as in ``__post_init__`` or in a helper."""
     unstable: bool | None = None
     """Whether records were stored although they change when they are loaded."""
+    dropped: list[str] | None = None
+    """The stored attributes that this version was seen not to restore. Releases up to 0.7 record none."""
 
     @classmethod
     def from_json(cls, layout: list[str] | None, rest: Mapping[str, Any] | None) -> Definition:
@@ -64,7 +70,7 @@ class Definition(NamedTuple):
 
     def rest_as_json(self) -> dict[str, Any]:
         """Return all but the layout, which stays where release 0.4 looks for it."""
-        return {name: getattr(self, name) for name in self._fields[1:]}
+        return {name: value for name, value in self._asdict().items() if name != "layout" and value is not None}
 
 
 class RecordClass:
@@ -85,6 +91,7 @@ class RecordClass:
         """Whether the application decides what a stored record becomes."""
         self.chooses_state = any(_own_hook(cls, name) for name in ("__getstate__", "__reduce__", "__reduce_ex__"))
         """Whether the application decides what is stored of a record."""
+        self.hashes_by_value = inspect.isfunction(cls.__hash__) and self.kind != "enum"
         self.is_constructed = _is_constructed(cls)
         """Whether pickle makes a record from arguments, in place of filling an empty one."""
 
@@ -124,7 +131,12 @@ class RecordClass:
         """Report whether the records may have been unstable already in the version that wrote them."""
         if written.code is None:
             return written.layout in (None, self.layout)
-        return bool(written.unstable) and written.code == self.definition.code
+        return bool(written.unstable)
+
+    def respell(self, written: Definition) -> Definition:
+        """Return a stored definition with the name that this Python has for its kind."""
+        is_respelled = written.kind != self.kind and {written.kind, self.kind} <= _spellings_of_kind(self.cls)
+        return written._replace(kind=self.kind) if is_respelled else written
 
     def requires(self, name: str) -> bool:
         """Report whether the constructor has always demanded a field, so that no record can be without it."""
@@ -182,6 +194,21 @@ def _kind(cls: Any) -> str:
 
 def _builtin_base(cls: type) -> Any:
     return next(base for base in cls.__mro__ if not base.__flags__ & _HEAP_TYPE)
+
+
+def _spellings_of_kind(cls: type) -> set[str]:
+    """Return the names that ``_builtin_base`` may give for one class under different Pythons.
+
+    CPython keeps turning the types of its modules into heap types. So a subclass of deque has the kind "deque" up to
+    3.11, and "object" from 3.12 on. The stored name has to stay so, since release 0.7 compares it with its own.
+    """
+    names = set()
+    for base in cls.__mro__:
+        if base.__flags__ & _IMMUTABLE_TYPE:
+            names.add(base.__name__)
+            if base.__module__ == "builtins":
+                break
+    return names
 
 
 def _fields(cls: Any, kind: str) -> dict[str, Default | None]:

@@ -180,10 +180,10 @@ def _held_contents(value: Any) -> list[Any]:
 
 
 def _without_caches(record: object) -> dict[str, Any]:
-    return {name: each for name, each in held_values(record).items() if not _is_cached(type(record), name)}
+    return {name: each for name, each in held_values(record).items() if not is_cached(type(record), name)}
 
 
-def _is_cached(cls: type, name: str) -> bool:
+def is_cached(cls: type, name: str) -> bool:
     if issubclass(cls, pathlib.PurePath) and name in slots(pathlib.Path):  # A path derives these from its text.
         return True
     examined = examine(cls)

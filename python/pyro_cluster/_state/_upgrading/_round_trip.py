@@ -40,17 +40,20 @@ class RoundTrip:
         is_ours = bool(examined.fields) or self._allowed.owns(cls)
         return is_ours and (examined.runs_code or examined.may_drop_attributes)
 
-    def check(self, saved: Pickle, copy: Loaded, suspects: Collection[type], copier: Copier) -> None:
+    def check(
+        self, saved: Pickle, copy: Loaded, saved_again: Pickle, suspects: Collection[type], copier: Copier
+    ) -> None:
         """Raise UnstableRecord if ``copy``, which was loaded from ``saved``, differs from what was saved."""
         suspects = [cls for cls in suspects if cls not in self.tolerated]
         if suspects:
-            for cls, example in _unstable(saved, copy, suspects, copier).items():
+            for cls, example in _unstable(saved, copy, saved_again, suspects, copier).items():
                 self.evaluate(cls, example, excused=())
 
     def adopt(self, value: object, suspects: Collection[type], excused: Collection[type], copier: Copier) -> None:
         """Check that an existing value survives a round trip, and tolerate the ``excused`` classes if it does not."""
         saved = copier.pickle(value)
-        for cls, example in _unstable(saved, copier.load(saved.data), suspects, copier).items():
+        copy = copier.load(saved.data)
+        for cls, example in _unstable(saved, copy, copier.pickle(copy.value), suspects, copier).items():
             self.evaluate(cls, example, excused)
 
     def check_alike(
@@ -86,8 +89,7 @@ def explain(cls: type, example: str = "") -> str:
     return f"an instance of {examined.name} changes each time that it is loaded{example}: {remedy}"
 
 
-def _unstable(saved: Pickle, copy: Loaded, suspects: Collection[type], copier: Copier) -> Unstable:
-    saved_again = copier.pickle(copy.value)
+def _unstable(saved: Pickle, copy: Loaded, saved_again: Pickle, suspects: Collection[type], copier: Copier) -> Unstable:
     has_same_bytes = saved_again.data == saved.data
 
     # Equal pickles may both lack an attribute, and unequal pickles may differ only in the order of a set.

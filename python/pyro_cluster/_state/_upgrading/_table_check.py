@@ -29,6 +29,7 @@ class EntryCheck:
     """Checks the entries of one store that have arrived from the nodes since the last check that passed."""
 
     def __init__(self, application: Application, entries: EntryCodec, reader: EntryReader, store: Store) -> None:
+        self._application = application
         self._codec, self._round_trip = application.codec, application.round_trip
         self._entries, self._reader, self._store = entries, reader, store
         self._schemas, self._refusals = reader.schemas, application.refusals
@@ -37,6 +38,7 @@ class EntryCheck:
         self._pins: dict[tuple[bytes, Name], dict[str, bytes]] = {}  # the pinned defaults, by schema prefix and class
         self._examples = Examples(application, entries, reader, store)
         self._sampled: set[Schema] = set()
+        self._searched: set[Schema] = set()  # One entry of each was searched for dropped attributes.
         self._excused: dict[Schema, list[type]] = {}
         self._named_structs: set[type] = set()
 
@@ -125,6 +127,10 @@ class EntryCheck:
             return
         if upgraded == stored[PREFIX_BYTES:]:
             return
+        if schema not in self._searched:
+            self._searched.add(schema)
+            pickled = stored[PREFIX_BYTES:]
+            self._application.note_dropped(pickled, schema.unpickle(pickled))
         if schema.suspects:
             self._check_stable(stored, schema, value, upgraded)
         self._examples.offer(stored, upgraded)
@@ -177,8 +183,10 @@ class EntryCheck:
                         self._refusals.refuse(now.cls, varying_default(name, field))
 
             # A version that has served before is a rollback. Any other may have moved the field.
+            # If only its code is new, the examples show whether it reads the entries in another way.
             has_other_fields = bool(set(now.layout) - set(old) - pinned.keys())
-            may_have_moved = (has_other_fields or now.migrates) and not self._schemas.history(now).has_served
+            is_rollback = self._schemas.history(now).has_served_with_any_code
+            may_have_moved = (has_other_fields or now.migrates) and not is_rollback
             for field, stored in pinned.items():
                 if field not in now.layout and field not in now.private_defaults:
                     is_lost = may_have_moved

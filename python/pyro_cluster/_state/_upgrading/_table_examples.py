@@ -132,5 +132,6 @@ class Examples:
 
 def _has_written(version: Schema, live: Iterable[Schema]) -> bool:
     """Report whether a version has written any live entry, judging by the classes that have changed since."""
-    others = {name: change.written for name, change in version.upgrade.changes.items()}
-    return any(schema.written.get(name) == written for schema in live for name, written in others.items())
+    others = {name: version.written[name]._replace(dropped=None) for name in version.upgrade.changes}
+    definitions = (each for schema in live for each in schema.written.items())
+    return any(others.get(name) == written._replace(dropped=None) for name, written in definitions)

@@ -52,8 +52,8 @@ class Schema:
 
     @functools.cached_property
     def upgrade(self) -> Upgrade:
-        written = {name: (now.cls, self.written[name]) for name, now in self.classes.items()}
         history = self._schemas.history
+        written = {name: (now.cls, history(now).with_dropped(self.written[name])) for name, now in self.classes.items()}
         incomplete = {now.cls for now in self.classes.values() if history(now).has_served_in_release}
         later_fields = {name: history(now).fields_since(self.written[name]) for name, now in self.classes.items()}
         return Upgrade(written, self._application.refusals, incomplete, later_fields)

@@ -11,20 +11,20 @@ from .._storing._table_store import Store
 from ._application import Application
 from ._table_check import EntryCheck
 from ._table_reader import EntryCopier, EntryReader
+from ._write_check import WriteCheck
 
 
 class TableUpgrader:
     """The ``EntryUpgrader`` of one store."""
 
     def __init__(self, application: Application, entries: EntryCodec, store: Store) -> None:
-        self._round_trip = application.round_trip
+        self._writes = WriteCheck(application)
         self._copier = EntryCopier(entries, application.codec)
         self._reader = EntryReader(application, entries, store)
         self._check = EntryCheck(application, entries, self._reader, store)
 
     def check_saved(self, saved: Pickle, copy: Loaded) -> None:
-        if suspects := self._round_trip.suspects(copy.found.values()):
-            self._round_trip.check(saved, copy, suspects, self._copier)
+        self._writes.check_entry(saved, copy, self._copier)
 
     def schema_for(self, found: Mapping[Name, Any]) -> bytes:
         return self._reader.schemas.text_for(found)

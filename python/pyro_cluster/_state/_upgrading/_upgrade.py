@@ -59,11 +59,12 @@ class Upgrade:
         incomplete: Collection[type] = (),
         later_fields: Mapping[Name, Collection[str]] | None = None,
     ) -> None:
-        self.changes = {
-            name: Change(name, examine(cls), definition)
-            for name, (cls, definition) in written.items()
-            if definition != examine(cls).definition
-        }
+        self.changes: dict[Name, Change] = {}
+        for name, (cls, stored) in written.items():
+            now = examine(cls)
+            definition = now.respell(stored)
+            if definition._replace(dropped=None) != now.definition:
+                self.changes[name] = Change(name, now, definition)
         self._refusals = refusals
         self._incomplete = incomplete
         self._later_fields = later_fields or {}
@@ -205,7 +206,8 @@ def _check_loaded(record: Any, change: Change, stored_names: list[str]) -> None:
     if now.migrates:
         present = held_values(record)
         declared = [name for name in stored_names if name in now.layout and name not in now.computed]
-        lost = [name for name in declared if name not in present]
+        dropped_by_writer = written.dropped or ()
+        lost = [name for name in declared if name not in present and name not in dropped_by_writer]
         # An unchanged __setstate__ may drop a stored cache, but not everything.
         if lost and (change.has_other_code or lost == declared):
             raise UnpicklingError(f"{now.name} loses its stored {lost[0]} when it is loaded: set it in __setstate__")

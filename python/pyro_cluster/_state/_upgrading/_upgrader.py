@@ -16,11 +16,13 @@ from .._storing._table_store import Store
 from ._application import Application, layout_of
 from ._classes import Definition, examine
 from ._comparison import declared_difference
+from ._lost_members import explain_lost_members
 from ._round_trip import explain
 from ._stored import stored_attributes, stored_names
 from ._stored_forms import check_rename
 from ._table_upgrader import TableUpgrader
 from ._upgrade import Change, Upgrade
+from ._write_check import WriteCheck
 
 _Written = dict[Name, tuple[type, Definition]]
 """For each class name in a state, the current class and the stored definition."""
@@ -34,6 +36,7 @@ class ClassUpgrader:
         self._application = Application(codec, tolerate)
         self._refusals = self._application.refusals
         self._round_trip = self._application.round_trip
+        self._writes = WriteCheck(self._application)
 
     @property
     def revision(self) -> int:
@@ -46,16 +49,17 @@ class ClassUpgrader:
     def check_initial(self, initial: object, found: Mapping[Name, Any]) -> None:
         self._adopt(initial, found, None, excused=list(found.values()))
 
-    def check_saved(self, saved: Pickle, copy: Loaded, trials: Trials) -> None:
-        # The __setstate__ of the served object is checked when a server loads a state.
-        suspects = [cls for cls in self._round_trip.suspects(copy.found.values()) if cls is not self._codec.served]
-        if suspects:
-            self._codec.initial.complete(copy.value, self._codec.initial.saved)
-            self._round_trip.check(saved, copy, suspects, trials)
+    def check_saved(self, obj: object, saved: Pickle, copy: Loaded, trials: Trials) -> None:
+        self._writes.check_object(obj, saved, copy, trials)
 
-    def load(self, header: Mapping[str, Any], pickled: bytes, unpickle: Callable[[bytes], Loaded]) -> Any:
+    def load(self, header: Mapping[str, Any], pickled: bytes, unpickle: Callable[[bytes], Loaded], check: bool) -> Any:
+        def unpickle_and_note(data: bytes) -> Loaded:
+            loaded = unpickle(data)
+            self._application.note_dropped(data, loaded)
+            return loaded
+
         upgrade = Upgrade(self._written_classes(header, pickled), self._refusals)
-        obj = upgrade.load(pickled, unpickle, self._codec.served)
+        obj = upgrade.load(pickled, unpickle_and_note if check else unpickle, self._codec.served)
         self._codec.initial.check_shared(obj)
         self._check_renamed_attributes(obj, header["attributes"], pickled)
         self._codec.initial.complete(obj, header["attributes"])
@@ -80,12 +84,15 @@ class ClassUpgrader:
         written = self._written_classes(header, pickled)
         classes = {name: cls for name, (cls, _) in written.items()}
         self._adopt(obj, classes, tables, self._excused(written))
+        self._writes.examined_size = len(pickled)
 
     def for_entries(self, entries: EntryCodec, store: Store) -> TableUpgrader:
         return TableUpgrader(self._application, entries, store)
 
     def notes(self) -> list[str]:
         notes = sorted(map(explain, self._round_trip.tolerated))
+        notes += sorted(map(explain_lost_members, self._application.losing_members))
+        notes += self._application.dropped.notes()
         if undeclared := ", ".join(sorted(self._application.undeclared)):
             notes.append(
                 f"stored records have {undeclared}, which this version does not declare. They keep that, but a record "
@@ -114,8 +121,9 @@ class ClassUpgrader:
         excused = []
         for name, (cls, definition) in written.items():
             now = examine(cls)
-            if cls is self._codec.served:  # no save has checked it
-                is_excused = not Change(name, now, definition).has_other_code
+            if cls is self._codec.served:  # Not every save has checked it.
+                has_other_code = Change(name, now, now.respell(definition)).has_other_code
+                is_excused = bool(definition.unstable) or not has_other_code
             else:
                 is_excused = now.may_always_have_changed(definition)
             if is_excused:
@@ -123,6 +131,9 @@ class ClassUpgrader:
         return excused
 
     def _adopt(self, obj: object, found: Mapping[Name, Any], tables: TableNumbers | None, excused: list[type]) -> None:
+        # An object that cannot be saved is still loaded, and the error is left to its first write.
+        with contextlib.closing(Trials(self._codec, tables)) as trials, contextlib.suppress(Exception):
+            self._writes.tolerate_lost_members(obj, found, trials)
         if suspects := self._round_trip.suspects(found.values()):
             with contextlib.closing(Trials(self._codec, tables)) as trials:
                 self._round_trip.adopt(obj, suspects, excused, trials)

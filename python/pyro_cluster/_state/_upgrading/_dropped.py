@@ -1,0 +1,66 @@
+"""Finds the attributes that are stored, and that the ``__setstate__`` of their class does not restore."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+from typing import Any
+
+from .._storing._pickling import PROTOCOL, Loaded, Pickle
+from ._classes import examine, held_values
+from ._comparison import is_cached
+from ._stored import named_values, stored_records
+
+
+class DroppedAttributes:
+    """They get a note and no refusal, since a forgotten attribute looks like a cache that is dropped on purpose."""
+
+    def __init__(self) -> None:
+        self._found: set[tuple[type, str]] = set()
+
+    def __len__(self) -> int:
+        return len(self._found)
+
+    def of(self, cls: type) -> list[str]:
+        return sorted(name for owner, name in self._found if owner is cls)
+
+    def find_in_saved(self, saved: Pickle, copy: Loaded, classes: Collection[type]) -> None:
+        """Compare the records of some classes with their copies."""
+        copies = copy.parts()
+        for position, record in saved.parts().values():
+            if type(record) in classes:
+                self.compare(record, copies[position])
+
+    def compare(self, record: object, copy: object) -> None:
+        if missing := held_values(record).keys() - held_values(copy).keys():
+            self._add(type(record), missing.intersection(_names_to_store(record)))
+
+    def find_in_stored(self, pickled: bytes, loaded: Loaded, classes: Collection[type]) -> None:
+        """Search a pickle of any version. An attribute that today's class lacks is left to its migration."""
+        parts = loaded.parts()
+        for position, stored in stored_records(pickled).items():
+            cls: type = type(parts[position])
+            if cls in classes:
+                now = examine(cls)
+                missing = set(stored.form().names).difference(held_values(parts[position]), now.computed)
+                self._add(cls, missing.intersection(now.layout + now.assigned))
+
+    def _add(self, cls: type, names: Iterable[str]) -> None:
+        self._found.update((cls, name) for name in names if not is_cached(cls, name))
+
+    def notes(self) -> list[str]:
+        return sorted(
+            f"{cls.__qualname__}.{name} is stored, but __setstate__ does not restore it, so each load loses its value: "
+            "restore it there, or omit it in __getstate__ if it is a cache"
+            for cls, name in self._found
+        )
+
+
+def _names_to_store(record: Any) -> Iterable[str]:
+    cls: type = type(record)
+    if not examine(cls).chooses_state:
+        return held_values(record)
+    match record.__reduce_ex__(PROTOCOL):
+        case _constructor, _arguments, state, *_:
+            _style, values = named_values(state)
+            return values
+    return ()

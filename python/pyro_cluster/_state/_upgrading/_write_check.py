@@ -1,0 +1,121 @@
+"""Checks before a write that the same program could load its result, and save that again."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from pickle import PicklingError
+from typing import Any, NamedTuple
+
+from .._storing._allowlist import is_record_class
+from .._storing._codec import Trials
+from .._storing._hooks import UnstableRecord
+from .._storing._pickling import Loaded, Name, Pickle, describe
+from ._application import Application
+from ._classes import examine
+from ._lost_members import explain_lost_members, losing_members
+from ._round_trip import Copier
+
+
+class _Classes(NamedTuple):
+    """The classes in a pickle that need each check. Plain records need none."""
+
+    with_hooks: list[type]
+    migrating: list[type]
+    suspects: list[type]
+    hashed: list[type]
+
+
+class WriteCheck:
+    """The checks of one server. Each gets a new pickle, and the copy that was loaded from it."""
+
+    def __init__(self, application: Application) -> None:
+        self._application, self._codec = application, application.codec
+        self._round_trip, self._refusals = application.round_trip, application.refusals
+        self._by_names: dict[tuple[Name, ...], _Classes] = {}
+        self.examined_size = 0
+        """The size of the object's pickle when the stability of the served class was last examined."""
+
+    def check_entry(self, saved: Pickle, copy: Loaded, copier: Copier) -> None:
+        classes = self._classes(copy.found)
+        self._check_members(saved, copy, classes)
+        if not classes.with_hooks:
+            return
+        saved_again = self._check_records(saved, copy, copier)
+
+        # Each call loads an entry anew, so a starting server refuses one for which __setstate__ invents a value.
+        if classes.suspects and saved_again.data != saved.data:
+            other = copier.load(saved.data).value
+            if copier.pickle(other).data != saved_again.data:
+                tolerated = self._round_trip.tolerated
+                self._round_trip.check_alike(copy.value, other, copy.found, classes.suspects, tolerated)
+
+    def check_object(self, obj: object, saved: Pickle, copy: Loaded, trials: Trials) -> None:
+        classes, served = self._classes(copy.found), self._codec.served
+        self._check_members(saved, copy, classes)
+        if not classes.with_hooks:
+            return
+        if served in classes.migrating:
+            self._application.dropped.compare(obj, copy.value)
+        self._codec.initial.complete(copy.value, self._codec.initial.saved)
+        self._check_records(saved, copy, trials, served)
+
+        # The empty initial object may not show that the served class is unstable. The state must record that, or the
+        # class would be refused once its checksum changes. The comparison is too slow for each write.
+        has_doubled = len(saved.data) >= 2 * self.examined_size
+        if served in classes.suspects and has_doubled:
+            self._round_trip.adopt(copy.value, [served], [served], trials)
+            self.examined_size = len(saved.data)
+
+    def tolerate_lost_members(self, obj: object, found: Mapping[Name, Any], trials: Trials) -> None:
+        """Keep an object writable whose sets lose members already."""
+        if self._classes(found).hashed:
+            saved = trials.pickle(obj)
+            copy = trials.load_bare(saved.data)
+            self._application.losing_members |= self._losing_members(saved, copy, self._classes(copy.found))
+
+    def _classes(self, found: Mapping[Name, Any]) -> _Classes:
+        names = tuple(found)
+        if names not in self._by_names:
+            classes = [cls for cls in found.values() if is_record_class(cls) and not self._refusals.is_internal(cls)]
+            suspects = self._round_trip.suspects(classes)
+            migrating = self._application.migrating(classes)
+            self._by_names[names] = _Classes(
+                with_hooks=[cls for cls in classes if cls in suspects + migrating or examine(cls).chooses_state],
+                migrating=migrating,
+                suspects=suspects,
+                hashed=[cls for cls in classes if examine(cls).hashes_by_value],
+            )
+        return self._by_names[names]
+
+    def _check_records(self, saved: Pickle, copy: Loaded, copier: Copier, served: type | None = None) -> Pickle:
+        """Check the records of all classes but ``served``, and return the pickle of the copy."""
+        classes = self._classes(copy.found)
+        saved_again = _save_again(copy, classes, copier)
+        suspects = [cls for cls in classes.suspects if cls is not served]
+        self._round_trip.check(saved, copy, saved_again, suspects, copier)
+        migrating = [cls for cls in classes.migrating if cls is not served]
+        if migrating and saved_again.data != saved.data:
+            self._application.dropped.find_in_saved(saved, copy, migrating)
+        return saved_again
+
+    def _losing_members(self, saved: Pickle, copy: Loaded, classes: _Classes) -> set[type]:
+        hashed = [cls for cls in classes.hashed if cls not in self._application.losing_members]
+        return losing_members(saved, copy, hashed, bool(classes.migrating)) if hashed else set()
+
+    def _check_members(self, saved: Pickle, copy: Loaded, classes: _Classes) -> None:
+        for cls in self._losing_members(saved, copy, classes):
+            is_tolerated = self._codec.is_taking_over or cls in self._round_trip.tolerated
+            if not is_tolerated:
+                self._refusals.refuse(cls, UnstableRecord(cls, explain_lost_members(cls)))
+            self._application.losing_members.add(cls)
+
+
+def _save_again(copy: Loaded, classes: _Classes, copier: Copier) -> Pickle:
+    try:
+        return copier.pickle(copy.value)
+    except Exception as error:
+        names = " or ".join(cls.__qualname__ for cls in classes.with_hooks)
+        raise PicklingError(
+            f"once it is loaded, it cannot be saved again ({describe(error)}): "
+            f"let the __setstate__ of {names} restore all that __getstate__ needs"
+        ) from error
