@@ -14,11 +14,12 @@ from typing import Any, NamedTuple
 
 from .._storing._codec import StateCodec, pickle_with
 from .._storing._graph import attributes, reachable
-from .._storing._mutable import MutableRecords
+from .._storing._mutable import MutableRecords, Parts
 from .._storing._notes import Notes
 from .._storing._stored_object import StoredObject
 from .._storing._table import AnyTable, Table, TableNumbers
 from .._storing._table_writeback import Writeback
+from ._arrays import attribute_names, overlapping
 from ._stale import KeptRecords, OmittedAttributes, referred_to_from_outside
 
 _READ_CHECK_INTERVAL = 60.0  # seconds between two checks that a read-only method changes nothing
@@ -58,6 +59,8 @@ class Misuse:
         for name, (container, _) in self._class_attributes.items():
             if type(container) is Table:
                 self._report(self._in_class(name), has_atomic)
+        if codec.has_arrays:  # Calls run on a copy of the initial object, whose arrays are separate already.
+            self._note_shared_memory([initial], pickle_with(initial, None).parts())
 
     def _report(self, problem: str, atomic: bool) -> None:
         if atomic:
@@ -80,9 +83,28 @@ class Misuse:
             self._report(problem, atomic)
         if atomic:
             self._refuse_dict_for_table()
-        self.check_omitted(obj, saved, atomic)
+        self.check_saved(obj, saved, atomic)
 
-    def check_omitted(self, obj: object, saved: Writeback, atomic: bool) -> None:
+    def check_saved(self, obj: object, saved: Writeback, atomic: bool) -> None:
+        self._check_omitted(obj, saved, atomic)
+        if self._codec.has_arrays:
+            in_entries = {identity: owner.parts[identity] for identity, owner in saved.owners.items()}
+            self._note_shared_memory([obj, *saved.touched], saved.rest_parts | in_entries)
+
+    def _note_shared_memory(self, roots: list[object], parts: Parts) -> None:
+        pairs = overlapping(part for _, part in parts.values())
+        if not pairs:
+            return
+        own_classes = set(filter(self._codec.allowed.owns, self._codec.classes))
+        names = attribute_names(roots, own_classes)
+        for one, other in pairs:
+            if id(one) in names and id(other) in names:
+                self._notes.add(
+                    f"arrays in {names[id(one)]} and {names[id(other)]} share memory, but each load separates them: "
+                    "store a copy, or take the view where it is used, as in a property"
+                )
+
+    def _check_omitted(self, obj: object, saved: Writeback, atomic: bool) -> None:
         if not self._omitted.may_exist or not (saved.tables or self._has_atomic):
             return
         for name, value in self._omitted.of(obj).items():
@@ -116,7 +138,7 @@ class Misuse:
         """Check what ``__setstate__`` has done with the tables."""
         if saved.owners:
             self._omitted.search_anew()
-        self.check_omitted(obj, saved, atomic=False)
+        self.check_saved(obj, saved, atomic=False)
 
     def check_read(self, obj: object, entries: Sequence[Any]) -> None:
         """Check that a read-only call has kept no records. ``entries`` is a sample of the entries it loaded."""

@@ -44,6 +44,8 @@ class StateCodec:
         self.allowed = AllowList(self.served, allow)
         self.classes: list[type] = []
         """The classes of the records that were loaded so far."""
+        self.has_arrays = False
+        """Whether a pickle with values of numpy was loaded so far."""
         self.is_taking_over = False
         """Whether the object is being saved as it was loaded, and not after a call."""
         self._resolvers: dict[str, Resolver] = {}
@@ -150,6 +152,8 @@ class StateCodec:
         found = self.allowed.resolve(self.module if moved else module, qualname)
         if is_record_class(found):
             self.classes.append(found)
+        if module == "numpy":
+            self.has_arrays = True
         return found
 
     def unpickle(self, pickled: bytes) -> Loaded:

@@ -99,7 +99,7 @@ class Checks(Protocol):
     def check_class_attributes(self) -> None:
         """Follows every call."""
 
-    def check_omitted(self, obj: object, saved: Writeback, atomic: bool) -> None:
+    def check_saved(self, obj: object, saved: Writeback, atomic: bool) -> None:
         """Check what is saved between calls."""
 
     def check_loaded(self, obj: object, saved: Writeback) -> None:

@@ -176,7 +176,7 @@ class StoredObject:
         if saved is None or (self._has_atomic and saved.rest != self._savepoint):
             self._open(self._savepoint, check=False)
             return
-        self._checks.check_omitted(self._object, saved, atomic=False)
+        self._checks.check_saved(self._object, saved, atomic=False)
         self._keep(saved)
 
     def _end_call(self, atomic: bool) -> None:
@@ -202,7 +202,7 @@ class StoredObject:
     def _save(self) -> bytes:
         """Save the object between calls, and return it without the entries of its tables."""
         saved = self._prepare(limited=True)
-        self._checks.check_omitted(self._object, saved, atomic=False)
+        self._checks.check_saved(self._object, saved, atomic=False)
         self._keep(saved)
         return saved.rest
 
