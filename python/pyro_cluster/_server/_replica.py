@@ -46,6 +46,7 @@ class _Credentials(NamedTuple):
     leader: _Leader
     serial: int  # Connections are numbered in the order of their handshakes.
     offer: Offer | None  # None if the leader takes no events
+    commits_reads: bool  # whether the leader commits a batch of reads if set_state asks for that
 
 
 class Replica:
@@ -103,7 +104,7 @@ class Replica:
                 raise Pyro5.errors.SecurityError(f"the leader of term {term} was deposed in term {self._leader.term}")
             self._leader = _Leader(token, term)
             offer = Offer(token, frozenset(handshake["outbox"])) if "outbox" in handshake else None
-            return _Credentials(self._leader, next(self._serials), offer)
+            return _Credentials(self._leader, next(self._serials), offer, bool(handshake.get("commits_reads")))
 
     def run(self, operation: Operation) -> Any:
         return self._call(lambda obj: self._execute(operation, obj), atomic=False)
@@ -196,6 +197,7 @@ class Replica:
             self._last_resync = current_context.client.credentials.serial
             self._outbox.take()  # Discard the events, since their batch is rolled back.
             self._was_offered_state = True
+            self._state.leader_commits_reads = current_context.client.credentials.commits_reads
             if not args:
                 self._has_joined_state = False  # a load that fails keeps an object which is outdated now
                 self._state.load(bytes(serpent.tobytes(state)))
@@ -205,7 +207,7 @@ class Replica:
                 self._state.apply(*args)
             self._has_joined_state |= self._state.is_loaded
             self._reported_notes = self._state.notes()
-            return *self._state.sizes(), self._reported_notes
+            return *self._state.sizes(), self._reported_notes, self._state.needs_commit
 
     @contextlib.contextmanager
     def _locked(self) -> Iterator[None]:

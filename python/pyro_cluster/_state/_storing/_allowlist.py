@@ -143,6 +143,11 @@ class AllowList:
         return bool(places) and not any(map(_is_installed, places))
 
 
+def is_standard(name: tuple[str, str]) -> bool:
+    """Report whether every program may load a class or function."""
+    return name in _STANDARD_NAMES
+
+
 def is_record_class(found: object) -> TypeGuard[type]:
     """Report whether a pickle names a class whose definition may change, and not a standard type or a function."""
     return isinstance(found, type) and (found.__module__, found.__qualname__) not in _STANDARD_NAMES

@@ -49,6 +49,12 @@ class Upgrader(Protocol):
     def check_loaded(self, obj: object, header: Mapping[str, Any], pickled: bytes, tables: TableNumbers | None) -> None:
         """Check the result of ``load``, if another server may have written the state."""
 
+    def random_defaults(self) -> list[str]:
+        """Name the new fields to which the latest ``load`` has given values that another load would not."""
+
+    def writer_loads(self, state: bytes) -> bool:
+        """Report whether the version that wrote the input of the latest ``load`` would also load this result."""
+
     def for_entries(self, entries: EntryCodec, store: Store) -> EntryUpgrader:
         """Return the upgrader for the tables in a new store."""
 

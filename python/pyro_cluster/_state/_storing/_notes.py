@@ -19,17 +19,28 @@ class Notes:
         self._logged: set[str] = set()
         self._lasting: list[str] = []
         self._of_state: list[str] = []
+        self._until_write: list[str] = []
         self._revision = codec.upgrader.revision
         self._table_names = _table_names(initial)
 
     def all(self) -> list[str]:
         """Return all notes. Any thread may call this."""
-        return self._of_state + self._lasting
+        return self._of_state + self._until_write + self._lasting
 
     def add(self, text: str) -> None:
         """Add a note about the program, which holds until another version runs."""
         if text not in self._lasting:
             self._lasting.append(text)
+            self.log(text)
+
+    def set_uncommitted(self, fields: list[str]) -> None:
+        """Replace the notes about the new fields whose random defaults wait for a write."""
+        self._until_write = [
+            f"the default of the new field {field} differs each time, so a restart or a failover changes the values "
+            "that callers have read: call a method that writes, once you no longer need the previous version"
+            for field in fields
+        ]
+        for text in self._until_write:
             self.log(text)
 
     def log(self, text: str) -> None:

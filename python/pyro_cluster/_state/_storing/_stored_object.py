@@ -48,6 +48,10 @@ class StoredObject:
     ) -> None:
         self.rolled_back = False
         """Whether the latest call was undone."""
+        self.leader_commits_reads = False
+        """Whether the leader acts on ``needs_commit``."""
+        self.needs_commit = False
+        """Whether the latest load has drawn random defaults, which must be committed before a read is answered."""
         self._name, self._limit = name, max_table_bytes
         self._has_atomic = has_atomic
         self._codec = codec
@@ -104,6 +108,7 @@ class StoredObject:
 
     def _end_wait_for_write(self) -> None:
         self._awaits_first_write, self._as_arrived = False, None
+        self._notes.set_uncommitted([])
 
     def _run(self, run: Callable[[Any], Any], reading: bool = False) -> Any:
         self._entries.begin(reading)
@@ -349,6 +354,7 @@ class StoredObject:
         self._tables, self._after_reads = tables, False
         # Another version's state is no savepoint: each load of it may give a new field another default.
         self._savepoint = None if check else state
+        has_touched_entries = False
         if Table._latest is not latest_table:  # __setstate__ and new attributes may have added entries or tables
             self._codec.is_taking_over = True
             try:
@@ -360,7 +366,26 @@ class StoredObject:
                 self._codec.is_taking_over = False
             self._checks.check_loaded(self._object, saved)
             self._keep(saved)
+            has_touched_entries = bool(saved.touched)
+        if check:
+            self._settle_random_defaults(state, has_touched_entries)
         self._notes.follow(self._object)
+
+    def _settle_random_defaults(self, state: bytes, has_touched_entries: bool) -> None:
+        """Ask for a commit of new random defaults, or give a note if that might shut the previous version out."""
+        fields = self._codec.upgrader.random_defaults()
+        may_commit = bool(fields) and self.leader_commits_reads and not has_touched_entries
+        self.needs_commit = may_commit and self._writer_loads_upgraded(state)
+        self._notes.set_uncommitted([] if self.needs_commit else fields)
+
+    def _writer_loads_upgraded(self, state: bytes) -> bool:
+        if self._codec.version_of(state) < self._codec.version:
+            return False
+        try:
+            upgraded = self._prepare(limited=False).rest
+        except TypeError:
+            return False  # A commit would fail, and the read with it.
+        return self._codec.upgrader.writer_loads(upgraded)
 
 
 def _refuse_changes(tables: Iterable[AnyTable], reason: str | None) -> None:

@@ -68,6 +68,10 @@ class Definition(NamedTuple):
         """The private attributes of a pydantic model, which ``form`` lists after the options."""
         return [word for word in (self.form or "").split() if word.startswith("_")]
 
+    @property
+    def options(self) -> list[str]:
+        return [word for word in (self.form or "").split() if not word.startswith("_")]
+
     def rest_as_json(self) -> dict[str, Any]:
         """Return all but the layout, which stays where release 0.4 looks for it."""
         return {name: value for name, value in self._asdict().items() if name != "layout" and value is not None}

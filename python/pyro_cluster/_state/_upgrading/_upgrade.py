@@ -41,10 +41,6 @@ class Change(NamedTuple):
         return (self.written.kind, self.written.code) != (self.now.kind, self.now.definition.code)
 
 
-def _own_default(name: Name, field: str, default: Callable[[], object]) -> object:
-    return default()
-
-
 class Upgrade:
     """Loads pickles whose classes had the definitions in ``written``.
 
@@ -71,9 +67,7 @@ class Upgrade:
         self.undeclared: set[str] = set()
         """The fields that loaded records have, and that their class does not declare."""
 
-    def load(
-        self, pickled: bytes, unpickle: Callable[[bytes], Loaded], served: type | None, choose: Chooser = _own_default
-    ) -> Any:
+    def load(self, pickled: bytes, unpickle: Callable[[bytes], Loaded], served: type | None, choose: Chooser) -> Any:
         """Raise UnpicklingError if a value would be lost. The caller completes an instance of ``served``."""
         if not self.changes:
             return unpickle(pickled).value

@@ -17,6 +17,7 @@ from ._application import Application, layout_of
 from ._classes import Definition, examine
 from ._comparison import declared_difference
 from ._lost_members import explain_lost_members
+from ._random_defaults import RandomDefaults
 from ._round_trip import explain
 from ._stored import stored_attributes, stored_names
 from ._stored_forms import check_rename
@@ -36,6 +37,7 @@ class ClassUpgrader:
         self._application = Application(codec, tolerate)
         self._refusals = self._application.refusals
         self._round_trip = self._application.round_trip
+        self._random = RandomDefaults()
         self._writes = WriteCheck(self._application)
 
     @property
@@ -59,7 +61,8 @@ class ClassUpgrader:
             return loaded
 
         upgrade = Upgrade(self._written_classes(header, pickled), self._refusals)
-        obj = upgrade.load(pickled, unpickle_and_note if check else unpickle, self._codec.served)
+        self._random = RandomDefaults(upgrade.changes.values(), pickled, self._codec.served)
+        obj = upgrade.load(pickled, unpickle_and_note if check else unpickle, self._codec.served, self._random.choose)
         self._codec.initial.check_shared(obj)
         self._check_renamed_attributes(obj, header["attributes"], pickled)
         self._codec.initial.complete(obj, header["attributes"])
@@ -85,6 +88,13 @@ class ClassUpgrader:
         classes = {name: cls for name, (cls, _) in written.items()}
         self._adopt(obj, classes, tables, self._excused(written))
         self._writes.examined_size = len(pickled)
+
+    def random_defaults(self) -> list[str]:
+        return self._random.fields
+
+    def writer_loads(self, state: bytes) -> bool:
+        _header, _, pickled = state.partition(b"\n")
+        return self._random.writer_loads(pickled)
 
     def for_entries(self, entries: EntryCodec, store: Store) -> TableUpgrader:
         return TableUpgrader(self._application, entries, store)
