@@ -151,6 +151,8 @@ def _contents(value: Any) -> list[Any]:
     contents = [list(part) if isinstance(part, Iterator) else part for part in reduced[1:]]
     if isinstance(value, set | frozenset):  # it reduces to a list, in no fixed order
         contents[0] = set(value)
+    if isinstance(value, pathlib.PurePath):  # A path may reduce to the segments that it happened to be made of.
+        contents[0] = str(value)
     if isinstance(value, BaseException) and _has_empty_state(reduced):  # its copy has no __dict__, and so no state
         contents.pop()
     if is_record_class(cls) and examine(cls).may_drop_attributes:
