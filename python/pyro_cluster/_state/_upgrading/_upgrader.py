@@ -117,11 +117,20 @@ class ClassUpgrader:
             recorded = dict.fromkeys(stored_names(pickled))
         layouts = header.get("fields", {})
         resolve = self._codec.resolver(header["module"])
-        return {
-            name: (resolve(*name), Definition.from_json(layouts.get(".".join(name)), rest))
-            for name, rest in recorded.items()
-            if is_record_class(resolve(*name))
-        }
+        written: _Written = {}
+        for name, rest in recorded.items():
+            cls = resolve(*name)
+            if is_record_class(cls):
+                definition = Definition.from_json(layouts.get(".".join(name)), rest)
+                if cls is self._codec.served:
+                    definition = self._with_dropped(definition, header["attributes"])
+                written[name] = cls, definition
+        return written
+
+    def _with_dropped(self, served: Definition, restored: list[str]) -> Definition:
+        """Complete ``dropped``, which releases up to 0.7 lack, by the attributes that the writer has not restored."""
+        local = self._codec.initial.local.intersection(served.layout or ()).difference(restored)
+        return served._replace(dropped=sorted(local.union(served.dropped or ())))
 
     def _excused(self, written: _Written) -> list[type]:
         """Return the classes whose records may have been unstable all along.

@@ -76,14 +76,14 @@ class WriteCheck:
     def _classes(self, found: Mapping[Name, Any]) -> _Classes:
         names = tuple(found)
         if names not in self._by_names:
-            classes = [cls for cls in found.values() if is_record_class(cls) and not self._refusals.is_internal(cls)]
+            classes = [cls for cls in found.values() if is_record_class(cls)]
             suspects = self._round_trip.suspects(classes)
             migrating = self._application.migrating(classes)
             self._by_names[names] = _Classes(
                 with_hooks=[cls for cls in classes if cls in suspects + migrating or examine(cls).chooses_state],
                 migrating=migrating,
                 suspects=suspects,
-                hashed=[cls for cls in classes if examine(cls).hashes_by_value],
+                hashed=[cls for cls in classes if examine(cls).hashes_by_value and not self._refusals.is_internal(cls)],
             )
         return self._by_names[names]
 
