@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import contextlib
 import enum
+import sys
 from collections.abc import Iterable
 from typing import Any
 
 from ._codec import StateCodec
-from ._graph import dict_of, is_mutable, slot_values
+from ._graph import dict_of, is_mutable, reachable, slot_values
 from ._pickling import dumps
 
 Parts = dict[int, tuple[int, Any]]
@@ -47,6 +48,8 @@ class MutableRecords:
 
     def may_be_shared(self, identity: int, parts: Parts) -> bool:
         """Recognize the attributes of a frozen record, and what is pickled by name, like a function or a time zone."""
+        if _is_layout_of_frame(identity, parts):
+            return True
         _, part = parts[identity]
         for _, holder in parts.values():
             if part is dict_of(holder) or part is slot_values(holder).get("__pydantic_fields_set__"):
@@ -54,6 +57,22 @@ class MutableRecords:
         with contextlib.suppress(Exception):
             return self._codec.unpickle(dumps(part)).value is part
         return False
+
+
+def _is_layout_of_frame(identity: int, parts: Parts) -> bool:
+    """Recognize the indexes, dtypes and column positions of pandas, which even a deep copy of a frame shares."""
+    pandas = sys.modules.get("pandas")
+    if pandas is None:
+        return False
+    layouts: list[object] = []
+    for _, part in parts.values():
+        if issubclass(type(part), pandas.Index | pandas.api.extensions.ExtensionDtype):
+            layouts.append(part)
+        elif issubclass(type(part), pandas.DataFrame | pandas.Series):
+            layouts.append(part._metadata)
+        elif type(part).__module__ == "pandas.core.internals.blocks":
+            layouts.append(getattr(part, "mgr_locs", None))
+    return identity in reachable(layouts)
 
 
 def is_frozen(cls: Any) -> bool:
