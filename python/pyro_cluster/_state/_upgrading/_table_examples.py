@@ -94,7 +94,10 @@ class Examples:
     def _may_blame_libraries(self, before: bytes, value: object, migrated: Schema) -> bool:
         """Report whether the objects of libraries in an example may differ. A new migration must not change them."""
         changed = [change.now.cls for change in migrated.upgrade.changes.values()]
-        if all(map(self._refusals.is_internal, changed)):
+        only_libraries_changed = all(map(self._refusals.is_internal, changed))
+        # A migration can change without its checksum, as by a global constant.
+        points_to_migration = bool(migrated.suspects) and not changed
+        if only_libraries_changed and not points_to_migration:
             return True
         loaded_again = self._reader.decode(before)
         return declared_difference(loaded_again, value) is not None
