@@ -26,7 +26,7 @@ import (
 //
 // head is the mark of the latest commit.  A primary keeps the deltas that it has returned apart from its
 // committed state until a head confirms them.  Sizes are the three numbers of [stateSizes],
-// which a setter follows with the server's notes.
+// which a setter follows with the server's notes, and with whether its state needs a commit.
 
 // annotationDelta has the id for the next delta, and the head if there is one.  Servers of earlier releases
 // ignore it.
@@ -39,12 +39,16 @@ type stateSizes struct{ plain, tables, limit int }
 type resyncReport struct {
 	sizes stateSizes
 	notes []string
+	// needsCommit is set if loading has drawn random defaults for new fields.  Another load would
+	// draw others, so they must be committed before a caller reads them.
+	needsCommit bool
 }
 
 func parseResyncReport(v any) resyncReport {
 	report := resyncReport{sizes: parseSizes(v)}
 	if items, _ := python.Sequence(v); len(items) > 3 {
 		report.notes = parseNotes(items[3])
+		report.needsCommit = len(items) > 4 && items[4] == true
 	}
 	return report
 }

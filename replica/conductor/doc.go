@@ -17,7 +17,8 @@
 // replayed.
 //
 //   - Reads run on the primary, in order. Their replies wait for the commit of all earlier calls,
-//     and for a check of the leader's lease.
+//     and for a check of the leader's lease. A batch of reads has a commit only if the member has
+//     asked for one at its resync.
 //   - When the primary dies or hangs, or its state cannot be saved, it steps down. All members are
 //     resynced to the committed state, and one takes over. An uncommitted call is retried once, in
 //     a batch of its own, if a caller still waits.

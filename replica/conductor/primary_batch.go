@@ -37,12 +37,14 @@ type batch struct {
 	skipped *pipeline.Request // the request that the operator has skipped; guarded by primary.mu
 	// afterReads is set if reads have run since the state was last saved.  One of them may have changed it.
 	afterReads bool
+	// needsCommit is set if the state is committed even if all calls are reads.
+	needsCommit bool
 }
 
 // outcome is the result of running a batch on the primary.
 type outcome struct {
 	replies []*pipeline.Reply // replies to a prefix of the calls; to all unless err is set
-	change  change            // nil if all calls are reads, or err is set
+	change  change            // nil if the batch needs no commit, or err is set
 	events  []publication     // committed with the change
 	err     error             // an errUnsavable, or why the member is lost
 	took    time.Duration
@@ -125,7 +127,8 @@ func (p *primary) nextBatch(m *primaryMember) *batch {
 			return nil
 		}
 		if calls := p.takeLocked(); len(calls) > 0 {
-			b := &batch{calls: calls, link: m.link}
+			b := &batch{calls: calls, link: m.link, needsCommit: m.needsCommit}
+			m.needsCommit = false // If the batch fails, a resync sets it again.
 			p.running = b
 			p.mu.Unlock()
 			return b
@@ -144,7 +147,7 @@ func (p *primary) nextBatch(m *primaryMember) *batch {
 func (p *primary) execute(m *primaryMember, b *batch) (o outcome) {
 	result := make(chan outcome, 1)
 	task := func() error {
-		o := p.runOn(m, b.link.memberConn, b.calls)
+		o := p.runOn(m, b)
 		result <- o
 		if errors.Is(o.err, errUnsavable) {
 			return nil
@@ -170,7 +173,8 @@ func (p *primary) execute(m *primaryMember, b *batch) (o outcome) {
 }
 
 // runOn sends the calls and the request for the state in one write, and reads the replies.
-func (p *primary) runOn(m *primaryMember, l *memberConn, calls []*queuedCall) (o outcome) {
+func (p *primary) runOn(m *primaryMember, b *batch) (o outcome) {
+	l, calls := b.link.memberConn, b.calls
 	began := time.Now()
 	type timed struct {
 		reply *pipeline.Reply
@@ -178,7 +182,7 @@ func (p *primary) runOn(m *primaryMember, l *memberConn, calls []*queuedCall) (o
 	}
 	replies := make(chan timed, len(calls)+1) // buffered: the receiving goroutine must not block
 	keep := func(r *pipeline.Reply, took time.Duration) { replies <- timed{r, took} }
-	hasChanges := slices.ContainsFunc(calls, func(c *queuedCall) bool { return !c.read })
+	hasChanges := b.needsCommit || slices.ContainsFunc(calls, func(c *queuedCall) bool { return !c.read })
 	jobs := make([]job, 0, len(calls)+2)
 	if hasChanges {
 		begin, err := p.beginRequest(m)
@@ -300,7 +304,7 @@ func (p *primary) commitBatch(calls []*queuedCall, replies []*pipeline.Reply, ch
 		}
 	}
 	var err error
-	if results == nil {
+	if results == nil && change == nil {
 		// The batch has only reads.  The state that they saw is committed, and the lease proves that
 		// no other leader has committed a newer one.
 		if err = p.fence.pass(p.ctx); err == nil {

@@ -54,6 +54,8 @@ type primaryMember struct {
 	since    time.Time         // when inSync changed, or the member stopped lagging
 	notes    []string          // the notes that the member last reported
 	grants   map[string]string // maps each topic that the member may publish to, to the identity it uses
+
+	needsCommit bool // its next batch is committed even if it has only reads; see [resyncReport]
 }
 
 // memberLink is one connection to a member.  A resync is valid only for its connection: the server
@@ -116,6 +118,7 @@ func (p *primary) offers() map[string]any {
 	// A batch of reads has no commit, and so cannot publish.  The server therefore needs to know the
 	// methods that only the definition declares read-only.
 	offers["outbox"] = append([]string{}, p.definition.Read...)
+	offers["commits_reads"] = true // see [resyncReport]
 	return offers
 }
 
@@ -206,7 +209,7 @@ func (m *primaryMember) resync(link *memberLink) error {
 	if p.current == nil {
 		p.sizes = report.sizes
 	}
-	m.notes = report.notes
+	m.notes, m.needsCommit = report.notes, report.needsCommit
 	m.reduceLagLocked()
 	if !m.inSync {
 		m.since = time.Now()
