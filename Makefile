@@ -181,11 +181,15 @@ test-stalls: venv ## each kind of call and connection while a live server falls 
 
 PYTHON_TESTS = --ignore python/tests/releases/test_signatures.py --ignore python/tests/replicate --ignore python/tests/postgres
 
-.PHONY: test-pythons test-python-oldest test-python-newest
-test-pythons: test-python-oldest test-python-newest ## the Python package on the oldest Python and dependencies, and on the newest (NEWEST_PYTHON=3.15)
+.PHONY: test-pythons test-python-oldest test-python-newest test-python-states
+test-pythons: test-python-oldest test-python-newest test-python-states ## the Python package on the oldest Python and dependencies, and on the newest (NEWEST_PYTHON=3.15)
 test-python-oldest test-python-newest: test-python-%: build
 	@scripts/python.sh $*
 	scripts/in-memory.sh .cache/python-$*/bin/python -m pytest -q -m '$(PLAIN)' $(PYTHON_TESTS)
+test-python-states:
+	@scripts/python.sh oldest
+	@scripts/python.sh newest
+	.cache/python-newest/bin/python python/tests/state/between_pythons.py .cache/python-oldest/bin/python .cache/python-newest/bin/python
 
 .PHONY: test-slow-path test-general-way
 test-general-way: test-slow-path # the deprecated name of release 0.6
