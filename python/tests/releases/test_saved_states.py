@@ -3,6 +3,7 @@
 import pytest
 import saved_states
 from description import describe
+from pyro_cluster._state._upgrading._classes import Definition
 from released import RECORDED, records
 
 pytestmark = [
@@ -38,3 +39,15 @@ def test_state_is_changed_and_saved_again(release, kind, container):
     want = saved_states.accounts(kind)
     want["ann"].notes.append("today")
     assert contents(load(container, state.dump())) == describe(want)
+
+
+def test_state_loads_with_all_checksums_altered(release, kind, container, monkeypatch):
+    from_json = Definition.from_json
+
+    def with_other_checksum(layout, rest):
+        stored = from_json(layout, rest)
+        return stored if stored.code is None else stored._replace(code=stored.code + 1)
+
+    monkeypatch.setattr(Definition, "from_json", with_other_checksum)
+    test_state_loads(release, kind, container)
+    test_state_is_changed_and_saved_again(release, kind, container)

@@ -160,6 +160,23 @@ def test_entries_that_a_release_has_served_without_an_attribute_still_load():
     assert server.call(lambda shop: vars(shop.accounts["ann"])) == {"balance": 100}
 
 
+DROPS_A_CACHE = LONGER_PLAIN + "    def __setstate__(self, state):\n        self.balance = state['balance']\n"
+
+
+def deposit(source, mapping, state):
+    server = Server(source, mapping).load(state)
+    server.call(lambda shop: setattr(shop.accounts["ann"], "balance", shop.accounts["ann"].balance + 1))
+    return server.dump()
+
+
+@pytest.mark.parametrize("mapping", ["dict", "table"])
+def test_latest_release_loads_a_state_that_records_dropped_attributes(mapping):
+    state = state_with_one_record(DROPS_A_CACHE, mapping)
+    assert b'"dropped": ["limit"]' in state
+    state = in_release(PACKAGES[-1], deposit, DROPS_A_CACHE, mapping, state)
+    assert Server(DROPS_A_CACHE, mapping).load(state).call(lambda shop: shop.accounts["ann"].balance) == 101
+
+
 if __name__ == "__main__":
     name, args = pickle.load(sys.stdin.buffer)
     pickle.dump(globals()[name](*args), sys.stdout.buffer)

@@ -1,0 +1,210 @@
+"""Which checks refuse a state or a write, which give a note, and the way past them."""
+
+import re
+
+import pyro_cluster as pc
+import pytest
+from deployments import Deployment
+from object_lives import installed, other_checksums
+from pyro_cluster._state._upgrading import _write_check
+
+
+@pytest.fixture(params=["dict", "table"])
+def mapping(request):
+    return request.param
+
+
+ADD = "shop.accounts[0] = Account(5)"
+PLAIN = "class Account:\n    def __init__(self, value):\n        self.value, self.old = value, 0\n"
+GAINED = PLAIN + "        self.new = 0\n"
+RENAMED = PLAIN.replace("old", "new")
+COUNTS_LOADS = "    def __setstate__(self, state):\n        vars(self).update(state, old=state['old'] + 1)\n"
+FORGETS = "    def __setstate__(self, state):\n        self.value = state['value']\n"
+REFUSED = {"no default": GAINED, "rename": RENAMED, "unstable": PLAIN + COUNTS_LOADS, "loss": PLAIN + FORGETS}
+
+
+@pytest.mark.parametrize("change", REFUSED)
+def test_tolerate_turns_the_refusal_of_its_classes_into_a_note(mapping, change):
+    state = Deployment(PLAIN, mapping).write(ADD)
+    with pytest.raises(ValueError, match="cannot load"):
+        Deployment(REFUSED[change], mapping, state, tolerate="[Shop]")
+
+    server = Deployment(REFUSED[change], mapping, state, tolerate="[Account]")
+    state = server.write("shop.accounts[1] = Account(6)")
+    server.state.load(state)
+    assert "Account is accepted only because tolerate names it" in server.notes
+    assert Deployment(REFUSED[change], mapping, state, tolerate="[Account]").read("shop.accounts[0].value") == 5
+
+
+def test_tolerate_overrides_neither_the_version_nor_a_failed_load(mapping):
+    state = Deployment(PLAIN, mapping, state_version="1").write(ADD)
+    with pytest.raises(ValueError, match="state_version=1"):
+        Deployment(PLAIN, mapping, state, tolerate="[Shop, Account]")
+    with pytest.raises(ValueError, match="KeyError"):
+        Deployment(PLAIN + FORGETS.replace("'value'", "'x'"), mapping, state, tolerate="[Account]", state_version="1")
+
+
+@pytest.mark.parametrize("server", [pc.Server, pc.aio.Server, pc.serve])
+def test_tolerate_takes_classes_of_a_replicated_object(server):
+    class Shop:
+        def order(self): ...
+
+    with pytest.raises(ValueError, match="tolerate is for the state of a replicated object"):
+        server("shop", Shop(), tolerate=[Shop])
+    for wrong in Shop, "Shop", ["Shop"]:
+        with pytest.raises(TypeError, match="tolerate .* want a"):
+            server("shop", Shop(), replicated=True, tolerate=wrong)
+
+
+def with_library(source, mapping, state=b"", allow="['ledgers']", own="", **options):
+    installed("ledgers", "from dataclasses import dataclass\n" + source)
+    return Deployment("from ledgers import Account\n" + own, mapping, state, allow=allow, **options)
+
+
+def test_tolerate_allows_no_class(mapping):
+    state = with_library(PLAIN, mapping).write(ADD)
+    with pytest.raises(ValueError, match="not on the allow-list"):
+        with_library(PLAIN, mapping, state, allow="[]", tolerate="[Account]")
+
+
+def test_internals_of_a_library_get_a_note(mapping):
+    state = with_library(PLAIN, mapping).write(ADD)
+    assert "ledgers.Account has changed" in with_library(GAINED, mapping, state).notes
+    with pytest.raises(ValueError, match="lack Account.new"):
+        with_library(GAINED, mapping, state, allow="[Account]")
+    with pytest.raises(ValueError, match="has old, and this version has new"):
+        with_library(RENAMED, mapping, state)
+
+
+def test_class_of_a_library_with_fields_stays_checked(mapping):
+    source = "@dataclass\nclass Account:\n    value: int\n"
+    state = with_library(source, mapping).write(ADD)
+    with pytest.raises(ValueError, match="lack Account.new"):
+        with_library(source + "    new: int\n", mapping, state)
+
+
+def test_migration_of_a_library_value_must_stay():
+    order = "@dataclass\nclass Order:\n    price: object\n"
+    converts = (
+        order + "    def __setstate__(self, state):\n        self.price = Account(max(state['price'].value, {}))\n"
+    )
+    state = with_library(PLAIN, "table", own=order).write("shop.accounts[0] = Order(Account(5))")
+    state = with_library(PLAIN, "table", state, own=converts.format(30)).write()
+    with pytest.raises(ValueError, match="reads older entries"):
+        with_library(PLAIN, "table", state, own=converts.format(20))
+
+
+def test_mended_class_is_checked_again(mapping):
+    state = Deployment(PLAIN + COUNTS_LOADS, mapping, tolerate="[Account]").write(ADD)
+    with other_checksums():
+        state = Deployment(PLAIN + COUNTS_LOADS, mapping, state).write(ADD)
+    state = Deployment(PLAIN, mapping, state).write(ADD)
+    with pytest.raises(ValueError, match="changes each time"):
+        Deployment(PLAIN + COUNTS_LOADS.replace("+ 1", "+ 1000"), mapping, state)
+
+
+def test_served_class_that_only_data_shows_to_be_unstable_outlasts_its_checksum(mapping):
+    source = """
+class Shop:
+    def __init__(self, mapping):
+        self.accounts, self.loads = mapping(), []
+    def __setstate__(self, state):
+        vars(self).update(state, loads=[count + 1 for count in state["loads"]])
+"""
+    state = Deployment(source, mapping).write("shop.loads = [0] * 200")
+    with other_checksums():
+        assert "Shop changes each time" in Deployment(source, mapping, state).notes
+
+
+def test_cache_that_the_object_of_a_release_drops_outlasts_its_checksum():
+    source = PLAIN.replace("Account", "Shop") + FORGETS
+    state, count = re.subn(rb', "dropped": \["old"\]', b"", Deployment(source, "dict").write())
+    assert count == 1
+    with other_checksums():
+        assert "Shop.old is stored" in Deployment(source, "dict", state).notes
+
+
+@pytest.mark.parametrize("kind", [b"deque", b"object"])
+def test_kind_has_the_spelling_of_any_python(kind):
+    source = "import collections\nclass Account(collections.deque): ..."
+    state = Deployment(source, "dict").write("shop.accounts[0] = Account([5])")
+    state, count = re.subn(rb'(?<="Account", {"kind": ")\w+', kind, state)
+    assert count == 1
+    assert Deployment(source, "dict", state).read("list(shop.accounts[0])") == [5]
+
+
+FRIENDS = """
+@dataclass(unsafe_hash=True)
+class Account:
+    value: int = 0
+    friends: set = field(default_factory=set, compare=False)
+def ring():
+    people = [Account(number) for number in range(1, 9)]
+    for place, person in enumerate(people):
+        person.friends.update(people[(place + step) % 8] for step in (-1, -2, 1, 2))
+    return people
+"""
+
+
+def test_write_that_would_lose_members_fails_alone(mapping):
+    server = Deployment(FRIENDS, mapping)
+    with pytest.raises(pc.PyroError, match="cannot save Shop.accounts.*Account records loses members"):
+        server.write("shop.accounts[0] = ring()")
+    server.write("shop.accounts[0] = {Account(1), Account(2)}")
+
+
+def test_state_that_loses_members_already_stays_writable(mapping, monkeypatch):
+    with monkeypatch.context() as release:
+        release.setattr(_write_check, "losing_members", lambda *_: set())
+        state = Deployment(FRIENDS, mapping).write("shop.people = ring()")
+    server = Deployment(FRIENDS, mapping, state)
+    server.write(ADD)
+    assert "loses members" in server.notes
+
+
+HARMLESS = {
+    "shared slice": ("", "shop.span = slice(1); shop.accounts[0] = [shop.span]"),
+    "flags": ("import enum\nMode = enum.Flag('Mode', 'A B C')", "shop.accounts[0] = Mode(3 + 2 * len(shop.accounts))"),
+    "path with caches": (
+        "import pathlib\nclass Place(pathlib.PurePosixPath): ...",
+        "path = shop.accounts[0] = Place('/a/b'); str(path), hash(path), path.parts",
+    ),
+    "cycle with a nonce": (
+        "import uuid\n" + PLAIN + "    def __getstate__(self):\n        return vars(self) | {'nonce': uuid.uuid4()}\n"
+        "    def __setstate__(self, state):\n        self.value, self.old = state['value'], state['old']\n",
+        "record = shop.accounts[0] = Account(5); record.old = record",
+    ),
+    "set that is emptied on purpose": (
+        FRIENDS + "Account.__setstate__ = lambda self, state: (state['friends'].clear(), vars(self).update(state))",
+        "shop.accounts[0] = Account(1, {Account(2)})",
+    ),
+}
+
+
+@pytest.mark.parametrize("name", HARMLESS)
+def test_harmless_value_gives_no_alarm(mapping, name):
+    source, statements = HARMLESS[name]
+    server = Deployment(source, mapping)
+    server.write(statements)
+    server.write(statements)
+    assert not server.notes
+
+
+@pytest.mark.long
+def test_table_takes_the_copy_of_a_frame():
+    pytest.importorskip("pandas", reason="the environments of make test-pythons lack pandas")
+    columns = {"a": [1.0], "b": [2.0], "name": ["tea"], "count": [1], "c": [3.0]}
+    server = Deployment("import pandas", "table", allow="['pandas', 'numpy', 'pyarrow']")
+    for frame in f"pandas.DataFrame({columns})", "shop.frame.convert_dtypes()":
+        server.write(f"shop.frame = {frame}; shop.accounts[0] = shop.frame.copy()")
+    assert not server.notes
+    with pytest.raises(pc.PyroError, match="shares a mutable DataFrame"):
+        server.write("shop.accounts[0] = shop.frame")
+
+
+def test_new_code_with_the_fields_of_an_earlier_version_is_no_rollback():
+    source = "@dataclass\nclass Account:\n    value: int\n" + FORGETS.replace("self.value = state['value']", "{}")
+    first = source.format("vars(self).update(state)")
+    state = Deployment(first + "    bonus: int = 7\n", "table", Deployment(first, "table").write(ADD)).write()
+    with pytest.raises(ValueError, match="reads older entries"):
+        Deployment(source.format("self.value = state['value'] + state.get('bonus', 0)"), "table", state)

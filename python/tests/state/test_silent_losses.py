@@ -1,0 +1,148 @@
+"""What a load would lose is either kept, or named in a note."""
+
+import pyro_cluster as pc
+import pytest
+from class_versions import define
+from deployments import Deployment
+from replicas import BOUND, serve
+
+
+@pytest.fixture(params=["dict", "table"])
+def mapping(request):
+    return request.param
+
+
+FORGETFUL = """
+class {}:
+    def __init__(self, mapping=dict):
+        self.accounts, self.savings = mapping(), 0
+    def __setstate__(self, state):
+        self.accounts = state["accounts"]
+"""
+HOLDERS = {"Shop": "shop.savings = 30", "Account": "shop.accounts[0] = Account()"}
+
+
+@pytest.mark.parametrize("holder", HOLDERS)
+def test_attribute_that_is_not_restored_is_named(mapping, holder, caplog):
+    source, note = FORGETFUL.format(holder), f"{holder}.savings is stored, but __setstate__ does not restore it"
+    server = Deployment(source, mapping)
+    state = server.write(HOLDERS[holder])
+    assert note in server.notes
+    assert caplog.text.count(note) == 1
+    assert note in Deployment(source, mapping, state).notes
+
+
+def test_attribute_that_only_a_method_assigns_is_named(mapping):
+    server = Deployment(FORGETFUL.format("Shop"), mapping)
+    server.write("shop.bonus = 1")
+    assert "Shop.bonus is stored" in server.notes
+
+
+@pytest.mark.parametrize("holder", HOLDERS)
+def test_attribute_that_is_not_stored_gets_no_note(mapping, holder):
+    source = FORGETFUL.format(holder) + "    def __getstate__(self):\n        return {'accounts': self.accounts}\n"
+    server = Deployment(source, mapping)
+    server.state.load(server.write(HOLDERS[holder]))
+    assert not server.notes
+
+
+MODEL = """
+import numpy
+class {}:
+    def __init__(self, mapping=dict):
+        self.accounts, matrix = mapping(), numpy.zeros((4, 4))
+        self.parameters, self.weights = {}
+"""
+
+
+@pytest.mark.parametrize("holder", HOLDERS)
+@pytest.mark.parametrize(
+    ("arrays", "is_noted"),
+    [("matrix, matrix[1:]", True), ("matrix, matrix", False), ("matrix[:, 0], matrix[:, 1]", False)],
+)
+def test_arrays_that_share_memory_are_named(mapping, holder, arrays, is_noted):
+    server = Deployment(MODEL.format(holder, arrays), mapping)
+    server.write(HOLDERS[holder])
+    assert (f"{holder}.parameters and {holder}.weights share memory" in server.notes) == is_noted
+
+
+# How a class begins, its new field, and whether the previous version can load that field.
+RANDOM = {
+    "dataclass": ("@dataclass\nclass Account:", "id: object = field(default_factory=uuid4)", True),
+    "attrs": ("@attrs.define(slots=False)\nclass Account:", "id: object = attrs.Factory(uuid4)", True),
+    "pydantic": ("class Account(pydantic.BaseModel):", "id: object = pydantic.Field(default_factory=uuid4)", True),
+    "private": (
+        "class Account(pydantic.BaseModel):",
+        "_id: object = pydantic.PrivateAttr(default_factory=uuid4)",
+        True,
+    ),
+    "slots": ("@dataclass(slots=True)\nclass Account:", "id: object = field(default_factory=uuid4)", False),
+    "struct": ("class Account(msgspec.Struct):", "id: object = msgspec.field(default_factory=uuid4)", False),
+    "new class": (
+        "@dataclass\nclass Account:",
+        "id: object = field(default_factory=lambda: Id(uuid4()))\nclass Id(str): ...",
+        False,
+    ),
+}
+RANDOM_NOTE = "id differs each time"
+
+
+def versions(kind):
+    head, new_field, _ = RANDOM[kind]
+    old = f"from uuid import uuid4\n{head}\n    value: int = 0\n"
+    return old, f"{old}    {new_field}\n"
+
+
+@pytest.mark.parametrize("kind", RANDOM)
+def test_random_default_is_committed_unless_that_shuts_the_previous_version_out(mapping, kind):
+    old, new = versions(kind)
+    *_, can_go_back = RANDOM[kind]
+    server = Deployment(new, mapping, Deployment(old, mapping).write("shop.owner = Account()"))
+    assert server.state.needs_commit == can_go_back
+    assert (RANDOM_NOTE in server.notes) != can_go_back
+
+    state = server.write()
+    assert not server.notes
+    assert not Deployment(new, mapping, state).state.needs_commit
+    if can_go_back:
+        Deployment(old, mapping, state)
+
+
+def test_no_other_read_is_committed(mapping):
+    old, new = versions("dataclass")
+    state = Deployment(old, mapping).write("shop.owner = Account()")
+    assert not Deployment(old + "    limit: int = 0", mapping, state).state.needs_commit
+
+    higher = Deployment(new, mapping, state, state_version="1")
+    under_old_nodes = Deployment(new, mapping)
+    under_old_nodes.state.leader_commits_reads = False
+    under_old_nodes.state.load(state)
+    for server in higher, under_old_nodes:
+        assert not server.state.needs_commit
+        assert RANDOM_NOTE in server.notes
+
+
+SERVED = """
+class Shop:
+    def __init__(self, mapping):
+        self.accounts, self.owner = mapping(), Account()
+    def open(self):
+        self.accounts[0] = 0
+    @pc.read_only
+    def owner_id(self):
+        return str(self.owner.id)
+"""
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("container", [dict, pc.Table])
+def test_nodes_commit_a_random_default_with_the_first_read(local_cluster, container):
+    old, new = versions("dataclass")
+    with pc.connect(timeout=BOUND) as cluster:
+
+        def call_new_server(source, method):
+            with serve(cluster, "shop", define(source + SERVED).Shop(container)):
+                return getattr(cluster.proxy("shop"), method)()
+
+        call_new_server(old, "open")
+        assert call_new_server(new, "owner_id") == call_new_server(new, "owner_id")
