@@ -57,16 +57,22 @@ def is_wrapped(function: types.FunctionType) -> bool:
     return "_pc_wrapper" in function.__code__.co_varnames
 
 
+def written_code(function: types.FunctionType) -> types.CodeType:
+    """Return the code of a function as its author wrote it, which wrap_body() keeps as the last constant."""
+    code: types.CodeType = function.__code__.co_consts[-1] if is_wrapped(function) else function.__code__
+    return code
+
+
 def wrap_body(function: types.FunctionType, wrap: Callable[[Any], Callable[..., Any]]) -> None:
     """Let the function call ``wrap(body)`` from now on. That gets all arguments, including the defaults."""
-    code = function.__code__
+    code = written_code(function)  # Another thread may have wrapped it just now.
     body = types.FunctionType(code, function.__globals__, function.__name__, closure=function.__closure__)
     body.__qualname__ = function.__qualname__
     wrapper = wrap(body)
 
     calling = _compile(_source_for(body), code.co_filename, code.co_firstlineno)
     constants = tuple(wrapper if each == _PLACEHOLDER else each for each in calling.co_consts)
-    function.__code__ = calling.replace(co_consts=constants, co_name=code.co_name)
+    function.__code__ = calling.replace(co_consts=(*constants, code), co_name=code.co_name)
 
 
 def _source_for(body: types.FunctionType) -> str:

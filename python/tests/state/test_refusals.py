@@ -2,11 +2,12 @@
 
 import re
 
+import pydantic
 import pyro_cluster as pc
 import pytest
 from deployments import Deployment
 from object_lives import installed, other_checksums
-from pyro_cluster._state._upgrading import _write_check
+from pyro_cluster._state._upgrading import _classes, _dropped, _write_check
 
 
 @pytest.fixture(params=["dict", "table"])
@@ -122,6 +123,32 @@ def test_cache_that_the_object_of_a_release_drops_outlasts_its_checksum():
     assert count == 1
     with other_checksums():
         assert "Shop.old is stored" in Deployment(source, "dict", state).notes
+
+
+def test_cache_that_a_record_of_a_release_drops_outlasts_an_upgrade_of_the_package(mapping, monkeypatch):
+    source = "import pyro_cluster as pc\n" + PLAIN + FORGETS + "        assert pc.connect\n"
+    with monkeypatch.context() as release:
+        release.setattr(_dropped.DroppedAttributes, "of", lambda self, cls: [])
+        state = Deployment(source, mapping).write(ADD)
+    with other_checksums():
+        assert "Account.old is stored" in Deployment(source, mapping, state).notes
+
+
+def test_marker_as_a_default_is_no_class_change():
+    def define():
+        class Shop:
+            def __init__(self, limit=pydantic.Field(5)):  # noqa: B008
+                self.limit = limit
+
+            def __setstate__(self, state):
+                self.reset()
+
+            def reset(self, limit: int = pydantic.Field(5)):
+                self.__init__(limit)
+
+        return Shop
+
+    assert _classes.examine(pc.typed(define())).definition == _classes.examine(define()).definition
 
 
 @pytest.mark.parametrize("kind", [b"deque", b"object"])

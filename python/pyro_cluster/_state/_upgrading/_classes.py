@@ -19,6 +19,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
+from ..._codec._wrapping import written_code
 from .._storing._graph import attributes, dict_of, slot_values, slots
 from .._storing._pickling import dumps
 
@@ -102,6 +103,9 @@ class RecordClass:
         load_code = _load_code(cls, self.is_constructed)
         self.runs_code = bool(load_code)
         """Whether loading a record runs code of the application."""
+        modules = (function.__module__ or "" for function in _with_helpers(cls, load_code))
+        self.checksum_covers_package = any(module.startswith("pyro_cluster.") for module in modules)
+        """Whether that code names a function of this package, so that each release may give it another checksum."""
         self.may_drop_attributes = self.has_dict and not self.chooses_state and _pickles_only_fields(cls, self.kind)
         self.computed = _computed(cls)
         self.assigned = sorted(_assigned_by_constructor(cls) - set(self.layout)) if self.has_dict else []
@@ -321,8 +325,9 @@ def _layout(cls: Any, kind: str, fields: Mapping[str, object]) -> list[str]:
         return [f"{name}={_stable_repr(member.value)}" for name, member in cls.__members__.items()]
     if fields or cls.__reduce__ is not object.__reduce__:
         return list(fields)
-    codes = (getattr(vars(base).get("__init__"), "__code__", None) for base in cls.__mro__)
-    steps = (step for code in codes if code for step in dis.get_instructions(code))
+    constructors: list[Any] = [vars(base).get("__init__") for base in cls.__mro__]
+    codes = (written_code(each) for each in constructors if getattr(each, "__code__", None))
+    steps = (step for code in codes for step in dis.get_instructions(code))
     return sorted({step.argval for step in steps if step.opname == "STORE_ATTR"})
 
 
@@ -332,7 +337,7 @@ def _assigned_by_constructor(cls: type) -> set[str]:
     methods = [step for step in steps if step]
     assigned = set()
     for method in methods:  # the list grows meanwhile
-        code = method.__code__
+        code = written_code(method)
         for before, step in itertools.pairwise(dis.get_instructions(code)):
             owner = before.argval[-1] if isinstance(before.argval, tuple) and before.argval else before.argval
             if not before.opname.startswith("LOAD_") or (owner,) != code.co_varnames[:1]:
@@ -401,14 +406,19 @@ def _checksum(cls: type, hooks: list[types.FunctionType]) -> int:
     The names and constants in code outlast a new version of Python better than its bytecode does.
     """
     words: list[str] = []
-    functions = list(hooks)
-    for function in functions:  # the list grows meanwhile
-        code = function.__code__
+    for function in _with_helpers(cls, hooks):
+        code = written_code(function)
         words += code.co_name, *code.co_names
         words += (repr(constant) for constant in code.co_consts if isinstance(constant, int | float | str))
+    return zlib.crc32(" ".join(words).encode(errors="replace"))
+
+
+def _with_helpers(cls: type, hooks: list[types.FunctionType]) -> list[types.FunctionType]:
+    functions = list(hooks)
+    for function in functions:  # the list grows meanwhile
         if len(functions) < _MAX_HELPERS:
             functions += (callee for callee in _callees(cls, function) if callee not in functions)
-    return zlib.crc32(" ".join(words).encode(errors="replace"))
+    return functions
 
 
 def _callees(cls: type, function: types.FunctionType) -> Iterator[types.FunctionType]:
@@ -416,7 +426,7 @@ def _callees(cls: type, function: types.FunctionType) -> Iterator[types.Function
 
     The search covers its class, its globals, and the modules and classes that it names in those.
     """
-    names = function.__code__.co_names
+    names = written_code(function).co_names
     scopes: list[Mapping[str, Any]] = [function.__globals__, *map(vars, cls.__mro__)]
     searched = set()
     for scope in scopes:  # the list grows meanwhile

@@ -202,8 +202,12 @@ def _check_loaded(record: Any, change: Change, stored_names: list[str]) -> None:
         declared = [name for name in stored_names if name in now.layout and name not in now.computed]
         dropped_by_writer = written.dropped or ()
         lost = [name for name in declared if name not in present and name not in dropped_by_writer]
+        # Releases up to 0.7 do not record what they drop, and their states must outlast an upgrade of this package.
+        differs_only_in_checksum = written._replace(code=now.definition.code, unstable=False) == now.definition
+        may_be_our_upgrade = differs_only_in_checksum and now.checksum_covers_package
+        has_new_migration = change.has_other_code and not may_be_our_upgrade
         # An unchanged __setstate__ may drop a stored cache, but not everything.
-        if lost and (change.has_other_code or lost == declared):
+        if lost and (has_new_migration or lost == declared):
             raise UnpicklingError(f"{now.name} loses its stored {lost[0]} when it is loaded: set it in __setstate__")
 
     if written.computed is not None and now.has_dict:
