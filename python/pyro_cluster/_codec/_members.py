@@ -10,6 +10,7 @@ from inspect import Parameter
 from typing import Any
 
 from . import _pydantic
+from ._forwarding import ForwardingSignature
 from ._hints import Hint
 from ._parameters import (
     is_decorated,
@@ -18,7 +19,7 @@ from ._parameters import (
 from ._shapes._generics import bindings_by_base, substitute, type_parameters
 from ._shapes._markers import is_marker
 from ._shapes._records import log
-from ._signature import ForwardingSignature, Signature
+from ._signature import Signature
 
 _PROPERTY = Parameter("property", Parameter.POSITIONAL_ONLY)  # A property's name is sent as the first argument.
 _VARIABLE = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
@@ -49,10 +50,10 @@ def signatures_of(
 def _method_signature(cls: type, name: str) -> Signature:
     method = getattr(cls, name)
     parameters, hints = _describe_method(cls, name, cls)
-    if _only_forwards(parameters, hints):
+    if _forwards(parameters, hints):
         if inherited := _inherited_signature(cls, name, parameters, hints):
             return inherited
-        if getattr(method, "__name__", name) != name:
+        if getattr(method, "__name__", name) != name and not hints:
             _warn_of_hidden_hints(f"{cls.__qualname__}.{name}")
     markers = _markers_of(method, parameters)
     signature = functools.partial(Signature, name, hints=hints, markers=markers, is_generator=_is_generator(method))
@@ -73,17 +74,19 @@ def _markers_of(method: Any, parameters: list[Parameter]) -> dict[str, object]:
     return {each.name: each.default for each in parameters if is_marker(each.default) and not applies_markers_itself}
 
 
-def _only_forwards(parameters: list[Parameter], hints: Mapping[str, Any]) -> bool:
-    """Report whether a method takes ``*args`` or ``**kwargs`` of any type, and besides them at most keyword options."""
-    others = [each for each in parameters if each.kind is not Parameter.KEYWORD_ONLY or is_marker(each.default)]
-    return bool(others) and all(
-        each.kind in _VARIABLE and hints.get(each.name, Any) in (Any, object) for each in others
-    )
+def _forwards(parameters: list[Parameter], hints: Mapping[str, Any]) -> bool:
+    """Report whether a method takes ``*args`` or ``**kwargs`` of any type, and has no marker that would need a value."""
+    variable = [each for each in parameters if each.kind in _VARIABLE]
+    takes_anything = bool(variable) and all(hints.get(each.name, Any) in (Any, object) for each in variable)
+    return takes_anything and not any(is_marker(each.default) for each in parameters)
 
 
 def _inherited_signature(cls: type, name: str, own: list[Parameter], own_hints: dict[str, Any]) -> Signature | None:
-    """Return the signature of the nearest overridden method that says more about its parameters, if there is one."""
-    options = {each.name: each for each in own if each.kind is Parameter.KEYWORD_ONLY}
+    """Return the signature of the nearest overridden method that describes parameters which the override lacks."""
+    named = {each.name: each for each in own if each.kind not in _VARIABLE}
+    leading = [each.name for each in named.values() if each.kind is not Parameter.KEYWORD_ONLY]
+    if leading and is_decorated(getattr(cls, name)):  # Its own decorator may supply some of those.
+        return None
     for base in cls.__mro__[1:]:
         if name not in vars(base) or not callable(version := getattr(base, name)):
             continue
@@ -91,18 +94,26 @@ def _inherited_signature(cls: type, name: str, own: list[Parameter], own_hints: 
             parameters, hints = _describe_method(cls, name, base)
         except (NameError, TypeError, ValueError):  # The base is a library's, whose hints need not exist at run time.
             return None
-        if _only_forwards(parameters, hints):
+        if _forwards(parameters, hints) and all(each.name in named or each.kind in _VARIABLE for each in parameters):
             continue
-        markers = _markers_of(version, parameters)
-        if not markers and not any(each.name in hints for each in parameters):
+
+        hidden = [each for each in parameters if each.name not in named]
+        markers = _markers_of(version, hidden)
+        says_more = bool(markers) or any(each.name in hints for each in hidden)
+        begins_alike = leading == [each.name for each in parameters[: len(leading)]]
+        if not (says_more and begins_alike):
             return None
-        # An override that adapts a library's method may make the arguments that could not be sent.
-        hints = {key: hint for key, hint in hints.items() if _is_supported(hint)}
-        hints |= {key: hint for key, hint in own_hints.items() if key == "return" or key in options}
-        parameters = list((options | {each.name: each for each in parameters}).values())
-        is_generator = _is_generator(getattr(cls, name)) or _is_generator(version)
+
+        # A decorator supplies an argument that could not be sent. An adapter makes it from one of the caller's.
+        hints = {key: hint for key, hint in hints.items() if is_decorated(version) or _is_supported(hint)}
+        hints |= {key: hint for key, hint in own_hints.items() if key == "return" or key in named}
         return ForwardingSignature(
-            name, parameters, hints, is_decorated=True, markers=markers, is_generator=is_generator
+            name,
+            [*named.values(), *hidden],
+            hints,
+            markers,
+            is_generator=_is_generator(getattr(cls, name)) or _is_generator(version),
+            has_decorated_base=is_decorated(version),
         )
     return None
 
@@ -110,7 +121,7 @@ def _inherited_signature(cls: type, name: str, own: list[Parameter], own_hints: 
 def _is_supported(hint: Any) -> bool:
     try:
         Hint(hint, "argument")
-    except TypeError:
+    except (NameError, TypeError):
         return False
     return True
 
@@ -148,6 +159,10 @@ def _renames(old: Any, new: Any) -> dict[str, str]:
     }
 
 
+def _variable_names(function: Any) -> set[str]:
+    return {name for name, each in inspect.signature(function).parameters.items() if each.kind in _VARIABLE}
+
+
 def _describe_method(cls: type, name: str, owner: type) -> tuple[list[Parameter], dict[str, Any]]:
     """Return the parameters and hints of a method of ``owner``, which is the class or one of its bases.
 
@@ -163,7 +178,8 @@ def _describe_method(cls: type, name: str, owner: type) -> tuple[list[Parameter]
         if name in vars(base) and callable(version := getattr(base, name)):
             own = _hints(cls, base, version)
             renamed = _renames(version, method) if own else {}
-            hints = {renamed.get(key, key): hint for key, hint in own.items()} | hints
+            unrelated = _variable_names(method) ^ _variable_names(version) if own else set()  # as args and *args
+            hints = {renamed.get(key, key): hint for key, hint in own.items() if key not in unrelated} | hints
             if "return" in hints and all(parameter.name in hints for parameter in parameters):
                 break
     return parameters, hints

@@ -14,7 +14,7 @@ from collections.abc import Callable
 from typing import Any
 
 from ._shapes._markers import is_field
-from ._wrapping import is_wrapped, wrap_body
+from ._wrapping import wrap_body
 
 
 def use_plain_defaults(cls: type) -> None:
@@ -64,7 +64,7 @@ def _replace_markers(function: Any) -> None:
         return
     defaults = [*(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values()]
     markers = [default for default in defaults if _has_value(default)]
-    if markers and not is_wrapped(function):
+    if markers:
         wrap_body(function, functools.partial(_with_values, markers))
 
 

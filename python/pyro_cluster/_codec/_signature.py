@@ -14,14 +14,12 @@ from . import _annotations
 from ._arguments import Arguments, encode_unset, split
 from ._notes import Notes
 from ._parameters import (
-    Pairing,
     Parameters,
     names_own_arguments,
     watching,
 )
 from ._results import Result
 from ._shapes._plain import SCALARS
-from ._shapes._records import log
 from ._shapes._shape import Role
 from ._values import SERPENT, UNREADABLE_RESULT
 
@@ -112,50 +110,17 @@ class Signature:
         # that only pydantic knows. Earlier releases assumed that the decorator supplies such a parameter.
         may_try_others = watched or any(hint.is_left_to_pydantic for hint in pairings[0].hints)
         likely = parameters.likely(pairings, args) if may_try_others else pairings[:1]
-        is_certain = not parameters.is_decorated or (len(pairings) == 1 and not watched)
-        pairing, args, kwargs = _load_by_first(likely, arguments, "" if is_certain else _PASS_BY_KEYWORD)
+        errors = []
+        for pairing in likely:
+            try:
+                args, kwargs = arguments.load(pairing.hints)
+                break
+            except InvalidArgument as error:
+                errors.append(error)
+        else:
+            is_certain = not parameters.is_decorated or (len(pairings) == 1 and not watched)
+            raise arguments.refusal(errors[0], "" if is_certain else _PASS_BY_KEYWORD)
         if watched:
             return watched(*args, **kwargs)
         omitted = {name: default() for name, default in defaults.items() if parameters.lacks(name, pairing)}
         return member(*args, **kwargs, **omitted)
-
-
-class ForwardingSignature(Signature):
-    """The signature of a base's method, for an override that takes only ``*args`` and ``**kwargs``.
-
-    Like a decorator, the override may take further arguments and supply missing ones. So no default is filled in.
-    """
-
-    _has_warned = False
-
-    def _call(self, member: Any, args: Sequence[Any], kwargs: Mapping[str, Any], notes: Notes) -> Any:
-        pairings = self._parameters.pairings(len(args), kwargs)
-        # If no argument is missing, another pairing would only let a wrong argument pass.
-        likely = self._parameters.likely(pairings, args) if pairings[0].mismatches else pairings[:1]
-        advice = _PASS_BY_KEYWORD.replace("a decorator", "the override") if len(pairings) > 1 else ""
-        _, args, kwargs = _load_by_first(likely, Arguments(self._name, args, kwargs, notes), advice)
-        return member(*args, **kwargs)
-
-    def serve(self, obj: object, args: Sequence[Any], kwargs: Mapping[str, Any], notes: Notes | None) -> Any:
-        if not self._has_warned:
-            self._has_warned = True
-            log.warning(
-                "%s.%s takes only *args and **kwargs, so the hints of the method that it overrides apply. It gets "
-                "converted values, where releases up to 0.7 gave it plain data. Name its parameters to silence this",
-                type(obj).__qualname__,
-                self._name,
-            )
-        return super().serve(obj, args, kwargs, notes)
-
-
-def _load_by_first(
-    pairings: list[Pairing], arguments: Arguments, advice: str
-) -> tuple[Pairing, tuple[Any, ...], Mapping[str, Any]]:
-    """Return the first pairing whose hints take the arguments, and the converted args and kwargs."""
-    errors = []
-    for pairing in pairings:
-        try:
-            return pairing, *arguments.load(pairing.hints)
-        except InvalidArgument as error:
-            errors.append(error)
-    raise arguments.refusal(errors[0], advice)

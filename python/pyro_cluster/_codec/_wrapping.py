@@ -14,7 +14,9 @@ The defaults, the hints and the attributes belong to the function and not to its
 from __future__ import annotations
 
 import ast
+import functools
 import inspect
+import sys
 import textwrap
 import types
 from collections.abc import Callable
@@ -33,46 +35,54 @@ def outer({variables}):
 {statements}
 """
 
+# The prefix keeps these variables apart from those of the closure.
 _ASYNC_YIELD_FROM = """
-items = {call}
-step = items.asend(None)
+_pc_items, _pc_step = {call}
 while True:
     try:
-        item = await step
+        _pc_item = await _pc_step
     except StopAsyncIteration:
         return
     try:
-        sent = yield item
+        _pc_sent = yield _pc_item
     except GeneratorExit:
-        await items.aclose()
+        await _pc_items.aclose()
         raise
-    except BaseException as error:
-        step = items.athrow(error)
+    except BaseException as _pc_error:
+        _pc_step = _pc_items.athrow(_pc_error)
     else:
-        step = items.asend(sent)
+        _pc_step = _pc_items.asend(_pc_sent)
 """
-
-
-def is_wrapped(function: types.FunctionType) -> bool:
-    return "_pc_wrapper" in function.__code__.co_varnames
-
-
-def written_code(function: types.FunctionType) -> types.CodeType:
-    """Return the code of a function as its author wrote it, which wrap_body() keeps as the last constant."""
-    code: types.CodeType = function.__code__.co_consts[-1] if is_wrapped(function) else function.__code__
-    return code
 
 
 def wrap_body(function: types.FunctionType, wrap: Callable[[Any], Callable[..., Any]]) -> None:
     """Let the function call ``wrap(body)`` from now on. That gets all arguments, including the defaults."""
-    code = written_code(function)  # Another thread may have wrapped it just now.
+    code = function.__code__
+    is_wrapped_already = "_pc_wrapper" in code.co_varnames
+    if is_wrapped_already:
+        return
     body = types.FunctionType(code, function.__globals__, function.__name__, closure=function.__closure__)
     body.__qualname__ = function.__qualname__
-    wrapper = wrap(body)
+    wrapper = wrap(functools.partial(_start, body) if inspect.isasyncgenfunction(body) else body)
 
     calling = _compile(_source_for(body), code.co_filename, code.co_firstlineno)
     constants = tuple(wrapper if each == _PLACEHOLDER else each for each in calling.co_consts)
+    # The checks of a replicated state read the code as it was written, and find it in the last constant.
     function.__code__ = calling.replace(co_consts=(*constants, code), co_name=code.co_name)
+
+
+def _start(body: Any, /, *args: Any, **kwargs: Any) -> tuple[Any, Any]:
+    """Return an async generator and its first step, without the event loop's hooks.
+
+    A loop that ends would otherwise close it while the outer generator does so too, and log an error.
+    """
+    items = body(*args, **kwargs)
+    hooks = sys.get_asyncgen_hooks()
+    sys.set_asyncgen_hooks(firstiter=None, finalizer=lambda generator: None)
+    try:
+        return items, items.asend(None)
+    finally:
+        sys.set_asyncgen_hooks(*hooks)
 
 
 def _source_for(body: types.FunctionType) -> str:

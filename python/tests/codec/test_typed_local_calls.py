@@ -334,3 +334,23 @@ def test_generators_keep_their_kind_and_their_protocol():
     assert next(items) == 7
     assert pytest.raises(StopIteration, items.send, 8).value.value == 8
     assert asyncio.run(read()) == [7, None]
+
+
+def test_an_unfinished_async_generator_with_a_closure_ends_quietly(caplog):
+    items = []
+
+    @pc.typed
+    class Feed:
+        async def read(self, first: int = Field(7)):
+            try:
+                yield first
+            finally:
+                await asyncio.sleep(0)
+                items.append("closed")
+
+    unfinished = Feed().read()
+
+    async def begin():
+        return await anext(unfinished)
+
+    assert (asyncio.run(begin()), items, caplog.messages) == (7, ["closed"], [])

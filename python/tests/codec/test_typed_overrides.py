@@ -1,5 +1,7 @@
 """An override that takes only *args and **kwargs has the hints of the method that it overrides."""
 
+import dataclasses
+import functools
 import socket
 from decimal import Decimal
 from typing import Any
@@ -32,6 +34,16 @@ class Twice(Logged):
         return super().total(*args, **kwargs)
 
 
+class Partly(Shop):
+    def total(self, price, *args, **kwargs):
+        return super().total(price, *args, **kwargs)
+
+
+class SameNames(Shop):
+    def total(self, *count, **fee):
+        return super().total(*count, **fee)
+
+
 class Mixin:
     def total(self, *args, **kwargs):
         return super().total(*args, **kwargs)
@@ -40,14 +52,14 @@ class Mixin:
 class Mixed(Mixin, Shop): ...
 
 
-@pytest.mark.parametrize("cls", [Logged, Twice, Mixed])
+@pytest.mark.parametrize("cls", [Logged, Twice, Mixed, Partly, SameNames])
 def test_the_arguments_are_converted_and_checked(cls, caplog):
     total = served(cls)
     assert total("2", 3) == total(price="2", count=3) == "6"
     pytest.raises(TypeError, total, "2", -1).match("count: .* greater than 0")
     pytest.raises(TypeError, total, "2", 1, fee=-1).match("fee: .* greater than or equal to 0")
     [warning] = caplog.messages
-    assert f"{cls.__name__}.total takes only" in warning
+    assert f"{cls.__name__}.total takes *args" in warning
 
 
 def test_it_takes_extra_arguments():
@@ -80,7 +92,7 @@ def test_it_supplies_the_first_argument():
     assert served(Single)(2) == "aa"
 
 
-@pytest.mark.parametrize("hint", [socket.socket, "OnlyForTypeCheckers"])
+@pytest.mark.parametrize("hint", [socket.socket, "Unknown", dataclasses.make_dataclass("Row", [("a", "Unknown")])])
 def test_it_adapts_a_method_whose_hints_cannot_be_used(hint):
     class Library:
         def total(self, source: hint) -> int: ...
@@ -106,3 +118,32 @@ def test_a_decorator_that_hides_the_hints_is_reported_once(caplog):
     assert served(Hidden)(1) == 1
     [warning] = caplog.messages
     assert "Hidden.total are neither converted nor checked" in warning
+
+
+def test_it_takes_a_token_in_front():
+    class Guarded(Shop):
+        def total(self, *args):
+            return super().total(*args[1:])
+
+    assert served(Guarded)("token", "2", 3, 0) == "6"
+
+
+@pytest.mark.parametrize("hints", [{"session": socket.socket}, {}])
+def test_a_decorator_of_the_base_supplies_an_argument(hints):
+    def original(self, session, rate: float, id: int, note: str | int = "") -> str:
+        return repr([id, note])
+
+    original.__annotations__.update(hints)
+
+    @pc.typed
+    class Bank:
+        @functools.wraps(original)
+        def total(self, *args):
+            return original(self, None, *args)
+
+    class Branch(Bank):
+        def total(self, *args, **kwargs):
+            return super().total(*args, **kwargs)
+
+    assert served(Branch)(1.5, 7, "rent") == "[7, 'rent']"
+    assert served(Branch)(1.5, 7, 8) == "[7, 8]"

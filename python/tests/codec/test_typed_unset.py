@@ -1,8 +1,10 @@
 """The unset fields of a model stay unset wherever the model stands, or the call is refused."""
 
+import contextlib
 import dataclasses
 import datetime as dt
 import enum
+import itertools
 import math
 import typing
 import uuid
@@ -216,3 +218,59 @@ class Limited(BaseModel, str_max_length=32):
 def test_a_scalar_from_a_factory_meets_the_constraints(service, wrong):
     forged = Limited.model_construct(_fields_set=set(), **wrong)
     pytest.raises(TypeError, service.argument, Limited, forged).match(rf"value\.{next(iter(wrong))}")
+
+
+class Invoice(BaseModel):
+    fees: list[int] = Field([], max_length=5)
+    tags: typing.Sequence[str] = ("new",)
+
+    def model_post_init(self, context):
+        self.fees.append(5)
+
+    @pydantic.field_validator("tags")
+    @classmethod
+    def shout(cls, tags):
+        return [tag.upper() for tag in tags]
+
+
+def test_an_untouched_model_arrives_as_it_has_made_itself(service):
+    assert dict(service.argument(Invoice, Invoice())) == {"fees": [5], "tags": ["new"]}
+
+
+class Ticket(BaseModel):
+    id: pydantic.UUID4 = Field(default_factory=uuid.uuid4)
+    level: Level
+
+
+def unique_and_sorted(tickets):
+    assert len({ticket.id for ticket in tickets}) == len(tickets), "an id is used twice"
+    return sorted(tickets, key=lambda ticket: ticket.level.number)
+
+
+@pytest.mark.filterwarnings("ignore::pyro_cluster.ValueChangedWarning")
+def test_a_validator_of_a_list_sees_the_senders_ids(service):
+    hint = Annotated[list[Ticket], pydantic.AfterValidator(unique_and_sorted)]
+    low, high = (Ticket(level=Level(number=number)) for number in (1, 2))
+    assert service.argument(hint, [high, low]) == [low, high]
+    pytest.raises(TypeError, service.argument, hint, [low, low]).match("used twice")
+
+
+@pytest.mark.parametrize("is_valid", [True, False])
+def test_a_tree_that_was_built_in_place_takes_few_validations(is_valid):
+    made = []
+
+    class Node(BaseModel):
+        size: pydantic.PositiveInt = 1
+        children: "list[Node | None]" = Field([None], max_length=2)
+
+        def model_post_init(self, context):
+            made.append(self)
+
+    depth, hint = 10, Hint(Node, "tree")
+    nodes = [Node() for _ in range(depth)]
+    for parent, child in itertools.pairwise(nodes):
+        parent.children.append(child)
+    nodes[-1].size = int(is_valid)
+    with contextlib.nullcontext() if is_valid else pytest.raises(TypeError, match="greater than 0"):
+        assert hint.load(nodes[0].model_dump(), unset=hint.unset_fields(nodes[0])) == nodes[0]
+    assert len(made) < 10 * depth

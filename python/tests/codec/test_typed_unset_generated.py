@@ -152,7 +152,7 @@ def test_only_the_default_goes_unchecked(check, default):
     assert_none(faults)
 
 
-@pytest.mark.parametrize("check", [*CONSTRAINTS, "model after"])
+@pytest.mark.parametrize("check", [*CONSTRAINTS, "sibling", "model before", "model after", "post init"])
 def test_a_value_from_a_varying_factory_meets_the_constraints(check):
     for receiver, amounts in itertools.product(receivers(check, VARYING), VALUES):
         assert values_of(receiver.remotely(amounts)) == values_of(receiver.locally(amounts=amounts)), receiver.text

@@ -11,6 +11,10 @@ a date as text, and in the unset fields that they omit, since pydantic validates
 
 CONVERTING comes before WITHOUT_GENERATED, so that a validator derives a link from the sender's id, and not from a new
 one. No attempt omits any other value and then restores it unchecked.
+
+WITHOUT_GENERATED would also pass two records with the same id that a validator has refused, since it sees new ids. So it
+counts only if CONTROL fails, which is CONVERTING with new values from the factories. If that succeeds, the validators
+do not mind that those fields are set, and have refused the sender's values.
 """
 
 from __future__ import annotations
@@ -28,9 +32,12 @@ class Attempt:
     """Whether a default is omitted even if pydantic would need it, to convert it or to choose within a union."""
     omits_generated: bool = False
     """Whether a value from a factory is omitted even if a validator could derive something from it."""
+    is_control: bool = False
+    """Whether a value from a factory is replaced by a new one. The result is then of no use."""
 
 
 FIRST = Attempt()
 CONVERTING = Attempt(converts_everything=True, omits_all_defaults=True)
 WITHOUT_GENERATED = Attempt(converts_everything=True, omits_all_defaults=True, omits_generated=True)
 LAX = Attempt(is_lax=True)
+CONTROL = dataclasses.replace(CONVERTING, is_control=True)

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import collections
+import contextlib
 import dataclasses
 import functools
 from typing import Any
 
 from .._shapes._containers import ARRAYS
 from .._shapes._paths import dump_with_slashes
-from .._shapes._plain import SCALARS
+from .._shapes._plain import SCALARS, in_lists_and_seconds
 from .._shapes._records import MISSING, Field
 from .._shapes._shape import Mismatch, Reading, Shape, Wrapper, Writing
 from ._defaults import Conversion, Origin, are_equal
@@ -90,16 +91,24 @@ class ModelField(Field):
             default = self._fixed_result_of_factory if has_parts else MISSING
         if default is MISSING:
             return Origin.FACTORY
+        return Origin.DEFAULT if self.is_data_of(default, data, reading) else Origin.OTHER
 
-        is_empty = default is None or (isinstance(default, (dict, *ARRAYS)) and not default)
-        if is_empty and self.shape.has_models and data:
-            return Origin.OTHER  # To load the data would validate each level of a tree twice as often as the last.
+    def is_data_of(self, value: object, data: object, reading: Reading) -> bool:
+        """Report whether data stands for a value of the field, in any form that a sender may have given it."""
+        with contextlib.suppress(Mismatch, ValueError):
+            if repr(in_lists_and_seconds(self.shape.dump(value, Writing(DUMPER)))) == repr(in_lists_and_seconds(data)):
+                return True
+        if self._is_recursive:  # To load the data would validate each level of a tree twice as often as the last.
+            return False
         try:
             sent = self.load_unvalidated(data, reading)
         except Mismatch:
-            return Origin.OTHER
-        is_default = are_equal(sent, default) or are_equal(self.convert(sent), self.convert(default))
-        return Origin.DEFAULT if is_default else Origin.OTHER
+            return False
+        return are_equal(sent, value) or are_equal(self.convert(sent), self.convert(value))
+
+    @functools.cached_property
+    def _is_recursive(self) -> bool:
+        return any(self in getattr(each, "fields", ()) for each in self.shape.reachable)
 
     @functools.cached_property
     def _fixed_result_of_factory(self) -> Any:

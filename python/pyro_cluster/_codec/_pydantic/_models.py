@@ -58,14 +58,6 @@ class Model(Record):
             has_hook or hasattr(cls, "__post_init__") or decorators.model_validators or decorators.root_validators
         )
 
-    def validate_again(self, instance: object) -> None:
-        """Run the model's validators with ``mode="after"`` on an instance, as pydantic does when it is given one."""
-        modes = {each.info.mode for each in self.cls.__pydantic_decorators__.model_validators.values()}
-        # A wrapping validator may expect a dict, and to validate the fields again would refuse an invalid default.
-        would_do_more = "wrap" in modes or self._config.get("revalidate_instances") == "always"
-        if "after" in modes and not would_do_more:
-            self.cls.__pydantic_validator__.validate_python(instance)
-
     @functools.cached_property
     def _can_dump_at_once(self) -> bool:
         """Whether one call of pydantic's serializer can dump the whole model.

@@ -195,9 +195,10 @@ class Preparation:
         self._is_in_strict_model = model.is_strict and not self._attempt.is_lax
         self._wants_conversions = self._attempt.converts_everything or self._is_in_strict_model
         try:
-            return self._prepare_parts(model, given)
+            prepared = self._prepare_parts(model, given)
         finally:
             self._wants_conversions, self._is_in_strict_model = before
+        return prepared | self._unset.fresh_values(model, data) if self._attempt.is_control else prepared
 
     def _added_fields(self, model: Model, data: dict[str, Any]) -> set[str]:
         """Return the fields that only the sender's version of a model has, and that must not be refused as extra."""

@@ -17,7 +17,7 @@ import collections
 import contextlib
 import dataclasses
 from collections import abc
-from typing import Any
+from typing import Annotated, Any, get_origin
 
 from .._shapes._containers import Entries, Items
 from .._shapes._leaves import Choice
@@ -27,7 +27,7 @@ from .._shapes._unions import Union, leaves_of_union, narrowed
 from ._attempts import Attempt
 from ._defaults import Origin, are_equal
 from ._model_field import ModelField
-from ._models import Model, Root, explained
+from ._models import Model, Root, Serialized, explained
 from ._serializing import DUMPER
 
 Predicate = abc.Callable[[Shape], bool]
@@ -42,7 +42,6 @@ class _Plan:
     """What happens to the unset fields of one model."""
 
     model: Model
-    omitted: list[ModelField]
     restored: list[tuple[ModelField, Origin]]
     """The fields that must have the sender's value afterwards."""
 
@@ -54,8 +53,8 @@ class UnsetFields:
     If ``may_recreate``, such a field is omitted, and the attempt counts only if pydantic makes the same value again.
     """
 
-    def __init__(self, root: Shape, reading: Reading, attempt: Attempt, may_recreate: bool) -> None:
-        self._root = root
+    def __init__(self, hint: Shape, reading: Reading, attempt: Attempt, may_recreate: bool) -> None:
+        self._hint = hint
         self._reading = reading
         self._notes = reading.notes
         self._attempt = attempt
@@ -89,7 +88,7 @@ class UnsetFields:
                 is_wanted = self._may_omit_default(field, is_preloaded)
             elif field.has_validators or self._attempt.omits_all_defaults:
                 origins[field] = field.origin_of(data[field.key], self._reading)
-                is_wanted = self._may_omit(field, origins[field])
+                is_wanted = self._may_omit(model, field, origins[field])
             else:
                 continue  # Nothing but its type is checked, so it can pass as if it were set.
             if is_wanted:
@@ -102,11 +101,24 @@ class UnsetFields:
             if _needs_restoring(field, origins.get(field), field in omitted)
         ]
         if restored or (omitted and union is not None):
-            self._plans[id(data)] = _Plan(model, omitted, restored)
+            self._plans[id(data)] = _Plan(model, restored)
             self.unconfirmed += sum(origin is Origin.OTHER for _, origin in restored)
         some_count_as_set = unset is not None and len(omitted) < len(unset)
         self.must_restore |= some_count_as_set or bool(self._plans)
         return omitted
+
+    def fresh_values(self, model: Model, data: dict[str, Any]) -> dict[str, Any]:
+        """Return new values in place of those from the sender's factories, for the attempt CONTROL.
+
+        A field with validators of its own keeps its value, since pydantic does not apply those to a default.
+        """
+        unset = self._notes.unset(data) or ()
+        fields = [field for field in model.fields if field.name in unset and field.key in data and not field.runs_code]
+        return {
+            field.key: field.factory()
+            for field in fields
+            if field.factory and field.origin_of(data[field.key], self._reading) is Origin.FACTORY
+        }
 
     def _may_omit_default(self, field: ModelField, is_preloaded: Predicate) -> bool:
         if self._attempt.omits_all_defaults or not field.default_needs_validation:
@@ -114,16 +126,20 @@ class UnsetFields:
         # An invalid default that is loaded before pydantic runs would end the call without a further attempt.
         return any(map(is_preloaded, field.shape.reachable))
 
-    def _may_omit(self, field: ModelField, origin: Origin) -> bool:
+    def _may_omit(self, model: Model, field: ModelField, origin: Origin) -> bool:
         if origin is Origin.OTHER:
-            return self._may_recreate and (field.validates_default or self._attempt.omits_generated)
+            model_may_fill_it = field.validates_default or model.sees_all_fields
+            return self._may_recreate and (model_may_fill_it or self._attempt.omits_generated)
         if self._attempt.omits_generated or (origin is Origin.DEFAULT and self._attempt.omits_all_defaults):
             return True
         return field.has_validators and not self._is_seen_by_other_code(field)
 
     def _is_seen_by_other_code(self, field: ModelField) -> bool:
         """Report whether code other than a field's own validators could check its value, or derive one from it."""
-        models = [each for each in self._root.reachable if isinstance(each, Model)]
+        models = [each for each in self._hint.reachable if isinstance(each, Model)]
+        marked = (each for each in self._hint.reachable if get_origin(getattr(each, "hint", None)) is Annotated)
+        if any(each.runs_code and each.has_models and each is not field.shape for each in marked):
+            return True
         others = (other for model in models for other in model.fields if other is not field)
         return any(model.sees_all_fields for model in models) or any(other.has_validators for other in others)
 
@@ -134,10 +150,10 @@ class UnsetFields:
         rest = {key: item for key, item in data.items() if key not in keys}
         return fields if self._attempt.omits_all_defaults or len(union.candidates(rest)) == 1 else []
 
-    def restore_unset_fields(self, value: Any, data: Any, may_be_reordered: bool) -> None:
+    def restore_unset_fields(self, shape: Shape, value: Any, data: Any, may_be_reordered: bool) -> None:
         """Give each model in a validated value the unset fields that it had at the sender."""
         if self.must_restore:
-            self._restore(self._root, value, data, may_be_reordered)
+            self._restore(shape, value, data, may_be_reordered)
         if self.unconfirmed:
             raise NotRecreated
 
@@ -177,32 +193,26 @@ class UnsetFields:
         if not plan.model.holds(value):
             name = plan.model.cls.__name__
             raise Mismatch(f"without its unset fields, a {name} was taken for a {type(value).__name__}")
-
-        has_unseen_value = False
         for field, origin in plan.restored:
-            is_replaced = self._restore_field(value, field, origin, data[field.key])
-            has_unseen_value |= is_replaced and origin is Origin.FACTORY and field in plan.omitted
-        if has_unseen_value:
-            plan.model.validate_again(value)
+            self._restore_field(value, field, origin, data[field.key])
 
-    def _restore_field(self, value: Any, field: ModelField, origin: Origin, item: Any) -> bool:
-        """Give a field the sender's value, and report whether pydantic had made another one."""
+    def _restore_field(self, value: Any, field: ModelField, origin: Origin, item: Any) -> None:
         made = getattr(value, field.name)
-        is_raw = field.has_raw_default and field.is_default(item)
-        sent = field.convert(made if is_raw else field.load_unvalidated(item, self._reading))
-        differs = not are_equal(made, sent)
-
         if origin is Origin.OTHER:
-            if differs:
+            if not field.is_data_of(made, item, self._reading):
                 raise NotRecreated
             self.unconfirmed -= 1
-        elif origin is Origin.FACTORY and differs and not field.shape.is_opaque:  # Loading has validated an opaque one.
+
+        is_raw = field.has_raw_default and field.is_default(item)
+        sent = field.convert(made if is_raw else field.load_unvalidated(item, self._reading))
+        shape = field.shape.inner if isinstance(field.shape, Serialized) else field.shape
+        is_validated_by_loading = shape.is_opaque
+        if origin is Origin.FACTORY and not is_validated_by_loading and not are_equal(made, sent):
             try:
                 field.convert.check_constraints(sent)
             except ValueError as error:
                 raise Mismatch(explained(error).args[0], f".{field.name}") from None
         object.__setattr__(value, field.name, sent)
-        return differs
 
 
 def _needs_restoring(field: ModelField, origin: Origin | None, is_omitted: bool) -> bool:
@@ -247,7 +257,7 @@ def _in_order_of(values: Any, item: Shape, data: Any) -> Any:
     records = [each for each in leaves_of_union(item) if isinstance(each, Record)]
     flat = [field for record in records for field in record.fields if field.travels and not field.shape.has_records]
     flat = [field for field in flat if field.is_in_init]
-    for fields in ([each for each in flat if not each.factory], [each for each in flat if each.is_required]):
+    for fields in (flat, [each for each in flat if not each.factory], [each for each in flat if each.is_required]):
         by_fields = collections.defaultdict(list)
         for each in reversed(data):
             given = each if isinstance(each, dict) else {}

@@ -16,7 +16,7 @@ from .._shapes._plain import FOR_HTTP, SCALARS, in_lists_and_seconds, is_model_c
 from .._shapes._records import Record
 from .._shapes._shape import Fits, Mismatch, Reading, Role, Shape, Wrapper, Writing
 from .._shapes._unions import Union
-from ._attempts import CONVERTING, FIRST, LAX, WITHOUT_GENERATED, Attempt
+from ._attempts import CONTROL, CONVERTING, FIRST, LAX, WITHOUT_GENERATED, Attempt
 from ._cutting import copied
 from ._fields import check_version
 from ._masks import has_json_serializer
@@ -169,13 +169,16 @@ class Validated(Wrapper):
             with contextlib.suppress(Exception):
                 return run(CONVERTING)
         try:
-            return run(WITHOUT_GENERATED)
+            value = run(WITHOUT_GENERATED)
         except Exception as error:  # noqa: BLE001
-            faults = details(error)
-        if self._is_too_strict(faults):
-            with contextlib.suppress(Exception):
-                return run(LAX)
-        raise explained(first_error)
+            if self._is_too_strict(details(error)):
+                with contextlib.suppress(Exception):
+                    return run(LAX)
+            raise explained(first_error) from None
+
+        if reading.notes.has_unset_fields and _succeeds(lambda: run(CONTROL, may_recreate=False)):
+            raise explained(first_error)
+        return value
 
     def _is_too_strict(self, faults: list[Any]) -> bool:
         """Report whether strictness may have refused data that its sender could not have written otherwise.
@@ -199,13 +202,14 @@ class Validated(Wrapper):
         attempt: Attempt,
         may_recreate: bool = True,
     ) -> Any:
-        unset = UnsetFields(shape, reading, attempt, may_recreate)
+        unset = UnsetFields(self, reading, attempt, may_recreate)
         try:
             given = Preparation(shape, reading, attempt, unset).input_of(data)
             if self._runs_application_code:
                 given = copied(given)
             value = validate(given, strict=False) if attempt.is_lax else validate(given)
-            unset.restore_unset_fields(value, data, self._runs_application_code)
+            if not attempt.is_control:
+                unset.restore_unset_fields(shape, value, data, self._runs_application_code)
             return value
         except Exception:
             if not unset.unconfirmed:
@@ -237,6 +241,14 @@ class Checked(Wrapper):
             return None if value is None else adapter.validate_python(value)
         except (TypeError, ValueError) as error:
             raise explained(error) from None
+
+
+def _succeeds(run: Callable[[], object]) -> bool:
+    try:
+        run()
+    except Exception:  # noqa: BLE001 - validators raise all kinds
+        return False
+    return True
 
 
 def converted(cls: type, data: object) -> Any:

@@ -19,7 +19,6 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from ..._codec._wrapping import written_code
 from .._storing._graph import attributes, dict_of, slot_values, slots
 from .._storing._pickling import dumps
 
@@ -326,9 +325,15 @@ def _layout(cls: Any, kind: str, fields: Mapping[str, object]) -> list[str]:
     if fields or cls.__reduce__ is not object.__reduce__:
         return list(fields)
     constructors: list[Any] = [vars(base).get("__init__") for base in cls.__mro__]
-    codes = (written_code(each) for each in constructors if getattr(each, "__code__", None))
+    codes = (_written_code(each) for each in constructors if getattr(each, "__code__", None))
     steps = (step for code in codes for step in dis.get_instructions(code))
     return sorted({step.argval for step in steps if step.opname == "STORE_ATTR"})
+
+
+def _written_code(function: types.FunctionType) -> types.CodeType:
+    """Return the code of a function as its author wrote it, also if _codec/_wrapping.py has wrapped its body."""
+    code = function.__code__
+    return code.co_consts[-1] if "_pc_wrapper" in code.co_varnames else code
 
 
 def _assigned_by_constructor(cls: type) -> set[str]:
@@ -337,7 +342,7 @@ def _assigned_by_constructor(cls: type) -> set[str]:
     methods = [step for step in steps if step]
     assigned = set()
     for method in methods:  # the list grows meanwhile
-        code = written_code(method)
+        code = _written_code(method)
         for before, step in itertools.pairwise(dis.get_instructions(code)):
             owner = before.argval[-1] if isinstance(before.argval, tuple) and before.argval else before.argval
             if not before.opname.startswith("LOAD_") or (owner,) != code.co_varnames[:1]:
@@ -407,7 +412,7 @@ def _checksum(cls: type, hooks: list[types.FunctionType]) -> int:
     """
     words: list[str] = []
     for function in _with_helpers(cls, hooks):
-        code = written_code(function)
+        code = _written_code(function)
         words += code.co_name, *code.co_names
         words += (repr(constant) for constant in code.co_consts if isinstance(constant, int | float | str))
     return zlib.crc32(" ".join(words).encode(errors="replace"))
@@ -426,7 +431,7 @@ def _callees(cls: type, function: types.FunctionType) -> Iterator[types.Function
 
     The search covers its class, its globals, and the modules and classes that it names in those.
     """
-    names = written_code(function).co_names
+    names = _written_code(function).co_names
     scopes: list[Mapping[str, Any]] = [function.__globals__, *map(vars, cls.__mro__)]
     searched = set()
     for scope in scopes:  # the list grows meanwhile

@@ -1,0 +1,74 @@
+"""Applies the hints of a method to an override that takes ``*args`` and ``**kwargs`` in place of its parameters."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from inspect import Parameter
+from typing import Any
+
+from .._errors import InvalidArgument
+from ._arguments import Arguments
+from ._hints import Hint
+from ._notes import Notes
+from ._parameters import ANY
+from ._shapes._records import log
+from ._signature import Signature
+
+_PASS_BY_KEYWORD = " (if the override supplies or removes an argument, pass the arguments by keyword)"
+
+
+class ForwardingSignature(Signature):
+    """Like a decorator, the override may take further arguments and supply missing ones. So no default is filled in."""
+
+    def __init__(
+        self,
+        name: str,
+        parameters: Sequence[Parameter],
+        hints: Mapping[str, Any],
+        markers: Mapping[str, object],
+        is_generator: bool,
+        has_decorated_base: bool,
+    ) -> None:
+        super().__init__(name, parameters, hints, is_decorated=True, markers=markers, is_generator=is_generator)
+        self._has_decorated_base = has_decorated_base
+        self._needs_first_argument = parameters[0].default is Parameter.empty
+        self._has_warned = False
+
+    def serve(self, obj: object, args: Sequence[Any], kwargs: Mapping[str, Any], notes: Notes | None) -> Any:
+        if not self._has_warned:
+            self._has_warned = True
+            log.warning(
+                "%s.%s takes *args or **kwargs, so the hints of the method that it overrides apply. It gets "
+                "converted values, where releases up to 0.7 gave it plain data. Name its parameters to silence this",
+                type(obj).__qualname__,
+                self._name,
+            )
+        return super().serve(obj, args, kwargs, notes)
+
+    def _call(self, member: Any, args: Sequence[Any], kwargs: Mapping[str, Any], notes: Notes) -> Any:
+        arguments = Arguments(self._name, args, kwargs, notes)
+        loaded, errors = [], []
+        for hints in self._pairings(args, kwargs):
+            try:
+                loaded.append(arguments.load(hints))
+            except InvalidArgument as error:
+                errors.append(error)
+        if not loaded:
+            raise arguments.refusal(errors[0], _PASS_BY_KEYWORD if args else "")
+
+        # Nobody can see what the base's decorator supplies. A wrong guess would change an argument that was right.
+        if len(loaded) > 1 and self._has_decorated_base:
+            args, kwargs = arguments.load([ANY] * len(args) + self._parameters.hints(0, kwargs))
+        else:
+            args, kwargs = loaded[0]
+        return member(*args, **kwargs)
+
+    def _pairings(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> list[list[Hint]]:
+        """Return the hints of the arguments for each way in which they may reach the base, the likeliest first."""
+        pairings = self._parameters.pairings(len(args), kwargs)
+        first = pairings[0]
+        if further := first.hints[: len(args)].count(ANY):  # They may also stand in front, as a token does.
+            return [first.hints, [ANY] * further + self._parameters.hints(len(args) - further, kwargs)]
+        # If nothing can have been supplied, another pairing would only let a wrong argument pass.
+        may_be_supplied = bool(first.mismatches) or (self._has_decorated_base and self._needs_first_argument)
+        return [each.hints for each in self._parameters.likely(pairings, args)] if may_be_supplied else [first.hints]
