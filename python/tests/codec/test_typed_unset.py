@@ -274,3 +274,15 @@ def test_a_tree_that_was_built_in_place_takes_few_validations(is_valid):
     with contextlib.nullcontext() if is_valid else pytest.raises(TypeError, match="greater than 0"):
         assert hint.load(nodes[0].model_dump(), unset=hint.unset_fields(nodes[0])) == nodes[0]
     assert len(made) < 10 * depth
+
+
+class Guest(BaseModel):
+    id: pydantic.UUID4 = Field(default_factory=uuid.uuid4)
+    name: Lower
+
+
+@pytest.mark.filterwarnings("ignore::pyro_cluster.ValueChangedWarning")
+def test_ids_stay_with_records_that_validation_changes_and_reorders(service):
+    hint = Annotated[list[Guest], pydantic.AfterValidator(lambda guests: guests[::-1])]
+    guests = [Guest.model_construct(name=name) for name in ("Ann", "Bo")]
+    assert {each.name: each.id for each in service.argument(hint, guests)} == {"ann": guests[0].id, "bo": guests[1].id}

@@ -257,7 +257,10 @@ def _in_order_of(values: Any, item: Shape, data: Any) -> Any:
     records = [each for each in leaves_of_union(item) if isinstance(each, Record)]
     flat = [field for record in records for field in record.fields if field.travels and not field.shape.has_records]
     flat = [field for field in flat if field.is_in_init]
-    for fields in (flat, [each for each in flat if not each.factory], [each for each in flat if each.is_required]):
+    generated = [field for field in flat if field.factory]
+    not_generated = [field for field in flat if not field.factory]
+    required = [field for field in flat if field.is_required]
+    for fields in filter(None, (flat, not_generated, required, generated)):
         by_fields = collections.defaultdict(list)
         for each in reversed(data):
             given = each if isinstance(each, dict) else {}
