@@ -89,7 +89,10 @@ func (t *leaseTerm) runAgent(ctx, visits context.Context, r *hostedAgent) {
 				t.withdraw(ctx, r, w)
 				return
 			}
-			if asked == nil && t.isOld(r.Saved) {
+			// An agent whose timer has fired may already have made calls at a host that has stopped.
+			// A commit would change their idempotency keys, so that they would run twice.
+			isDue := r.Wake != 0 && time.Now().UnixMilli() >= r.Wake
+			if asked == nil && !isDue && t.isOld(r.Saved) {
 				// A commit stores an old module and an old state again.
 				if err := t.commit(ctx, r, r.record, r.state); err != nil {
 					return

@@ -41,6 +41,26 @@ func TestOverdueWakeTime(t *testing.T) {
 	w.awaitStep(t, "late", 2, agents.Ended)
 }
 
+// A step in between would change the idempotency keys of the calls that the agent repeats.
+func TestWokenAgentRestartsAtTheSameStep(t *testing.T) {
+	t.Parallel()
+	w := startTestbed(t, "--max-time", "1h")
+	signers, err := agents.ParseSigners(w.key.Line())
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.startHost(t, "site.0")
+	w.awaitHost(t, "site.0")
+	w.mustSend(t, script{stay(1, 1), computeForever()}.signedBy(t, w.key), nil, "daily")
+	w.awaitStep(t, "daily", 1, agents.Waiting)
+	w.hosts["site.0"].End(syscall.SIGKILL)
+
+	const sweep = 50 * time.Millisecond
+	time.Sleep(12 * sweep) // The stored state becomes due for a refresh.
+	w.serveHost(t, agents.Options{Signers: signers, Sweep: sweep, Time: 2 * time.Second}, "daily")
+	w.awaitStep(t, "daily", 2, agents.Failed) // The repeated visit runs out of time.
+}
+
 // An agent that never waits for long must not block the purge of modules.
 func TestBusyAgentStoresItsModuleAgain(t *testing.T) {
 	t.Parallel()
