@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"math"
 	"os"
 	"reflect"
 	"sync"
@@ -31,6 +32,8 @@ const (
 	stabilitySamples = 128
 	stabilityPause   = 10 * time.Millisecond
 )
+
+const noTimeLimit time.Duration = math.MaxInt64
 
 // buildID identifies a build: replicas with the same ID must encode equal states to equal bytes.
 // Zero means unknown.
@@ -119,7 +122,7 @@ func (s *state) verify(saved *image) error {
 		s.logger.Warn("Restore has normalized the snapshot, as JSON does with invalid UTF-8, "+
 			"or with a struct or a large integer in an any", slog.String("difference", difference))
 		return nil
-	case isPermutation(again, saved.object), isGob(saved.object), isSameBuild && s.varies(again):
+	case isPermutation(again, saved.object), isGob(saved.object), isSameBuild && s.varies(again, noTimeLimit):
 		s.logger.Warn("Snapshot is not deterministic, so Restore cannot be verified")
 		return nil
 	case !isSameBuild:
@@ -142,10 +145,15 @@ func (s *state) verify(saved *image) error {
 }
 
 // varies reports whether repeated snapshots of the idle object ever differ from the given snapshot.
-func (s *state) varies(snapshot []byte) bool {
+// It takes at least one, and stops early when the time limit has passed.
+func (s *state) varies(snapshot []byte, limit time.Duration) bool {
+	began := time.Now()
 	for range stabilitySamples {
 		if next, _ := s.snapshotObject(); !bytes.Equal(next, snapshot) {
 			return true
+		}
+		if time.Since(began) >= limit {
+			break
 		}
 		time.Sleep(stabilityPause)
 	}

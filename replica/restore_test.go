@@ -248,7 +248,7 @@ func TestUnstableSnapshotInReusedBuffer(t *testing.T) {
 		buffer[0]++
 		return buffer, nil
 	}}
-	if newState(object, nil, nil).isStable() {
+	if newState(object, nil, nil).isStable(0) {
 		t.Error("snapshots that differ count as stable")
 	}
 }

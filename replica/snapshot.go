@@ -32,7 +32,7 @@ func (m *member) takeSnapshot(number uint64, r *varint.Reader) error {
 		return nil
 	}
 	m.skippedBytes, m.quietSince = 0, time.Now()
-	if divided && m.isComparable() {
+	if divided && m.isComparable(briefSampling) {
 		m.logger.Error("the replicas disagree, and no state has a majority: none of them saves a snapshot")
 	}
 	m.snapshot = nil
@@ -51,10 +51,18 @@ func (m *member) takeSnapshot(number uint64, r *varint.Reader) error {
 	return nil
 }
 
+// A replica runs no calls while it samples its snapshots, so the time for that is limited.
+const (
+	// briefSampling follows a vote without a majority.  All replicas pause, perhaps at every mark.
+	briefSampling = 50 * time.Millisecond
+	// thoroughSampling is for a replica that would otherwise stop.  The majority serves meanwhile.
+	thoroughSampling = 10 * time.Second
+)
+
 // isComparable reports whether Snapshot is deterministic.  If not, the replica compares only the
 // results of calls from now on.
-func (m *member) isComparable() bool {
-	if !m.unstable && !m.state.isStable() {
+func (m *member) isComparable(limit time.Duration) bool {
+	if !m.unstable && !m.state.isStable(limit) {
 		m.unstable = true
 		m.logger.Warn("Snapshot is not deterministic, so replicas cannot compare their states")
 	}
@@ -80,7 +88,7 @@ func (m *member) countVote(number uint64, r *varint.Reader) error {
 	if v.agreed == nil || !voted || m.snapshot == nil {
 		return nil
 	}
-	if own != *v.agreed && (own.results != v.agreed.results || m.isComparable()) {
+	if own != *v.agreed && (own.results != v.agreed.results || m.isComparable(thoroughSampling)) {
 		m.logger.Error("this replica has diverged from the majority, and leaves", slog.Uint64("event", v.mark))
 		return ErrDisagrees
 	}

@@ -239,10 +239,10 @@ func (s *state) snapshotObject() (object []byte, err error) {
 	return object, nil
 }
 
-// isStable reports whether the object gives the same snapshot twice.
-func (s *state) isStable() bool {
-	a, err1 := s.snapshotObject()
-	a = bytes.Clone(a) // Snapshot may reuse its buffer
-	b, err2 := s.snapshotObject()
-	return err1 == nil && err2 == nil && bytes.Equal(a, b)
+// isStable reports whether equal states seem to give equal snapshots.  It takes samples for at most
+// about the given time.
+func (s *state) isStable(limit time.Duration) bool {
+	snapshot, err := s.snapshotObject()
+	snapshot = bytes.Clone(snapshot) // Snapshot may reuse its buffer
+	return err == nil && !isGob(snapshot) && !s.varies(snapshot, limit)
 }
