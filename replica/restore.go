@@ -189,12 +189,25 @@ func commonPrefix(a, b []byte) (length int) {
 // check returns an error if the object cannot restore a state.  It tries a copy first, to leave the
 // object as it is: a Restore such as json.Unmarshal may be right only for the initial object.
 func (s *state) check(all []byte) error {
-	if t := reflect.TypeOf(s.object); t.Kind() == reflect.Pointer {
-		trial := &state{object: reflect.New(t.Elem()).Interface().(Object), build: s.build, logger: s.logger}
-		_ = trial.restoreObject(s.initial) // if that fails, the zero value has to do
-		if trial.restore(all) == nil {
-			return nil
-		}
+	if trial, ok := s.initialCopy(); ok && trial.restore(all) == nil {
+		return nil
 	}
 	return s.restore(all)
+}
+
+// initialCopy restores the initial state in a zero object.  It reports false if there is no such
+// object, or if it blocks.  Only this step has a timeout, since a large state may load for longer.
+func (s *state) initialCopy() (*state, bool) {
+	var object Object
+	_, ok := s.inBlank(func(blank *state) ([]byte, error) {
+		// If these fail, the zero value has to do.
+		_ = blank.restoreObject(s.initial)
+		_, _ = blank.snapshotObject()
+		object = blank.object
+		return nil, nil
+	})
+	if !ok {
+		return nil, false
+	}
+	return &state{object: object, build: s.build, logger: s.logger}, true
 }
