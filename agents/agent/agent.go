@@ -110,16 +110,16 @@ func GoTo(site string, v any) error {
 }
 
 // Stay suspends the agent at this host.  It restarts with the state v when it is called
-// ([Info].Called), or after wake unless that is 0.  A negative wake is overdue, so the agent
-// restarts at once.
+// ([Info].Called), or after wake unless that is 0 or -1.  Any other negative wake is overdue, so the
+// agent restarts at once.
 func Stay(v any, wake time.Duration) {
 	_, err := answer(stay(encode(v), wakeMillis(wake)))
 	fail(err)
 }
 
-// wakeMillis converts a wake time.  Only 0 may become 0, since the host then sets no timer.
+// wakeMillis converts a wake time.  Only 0 and -1 may become 0, since the host then sets no timer.
 func wakeMillis(wake time.Duration) int64 {
-	if wake == 0 {
+	if wake == 0 || wake == -1 {
 		return 0
 	}
 	return max(wake.Milliseconds(), 1)

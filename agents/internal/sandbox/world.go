@@ -71,6 +71,9 @@ const maxWakeMillis = 1 << 40
 
 // wakeAfter returns how long an agent stays, or 0 if it stays until it is called.
 func wakeAfter(millis int64) time.Duration {
+	if millis == -1 { // Modules use this common spelling of "no timeout".
+		return 0
+	}
 	if isOverdue := millis < 0; isOverdue {
 		return time.Millisecond
 	}
