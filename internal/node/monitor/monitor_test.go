@@ -155,6 +155,7 @@ func TestConditions(t *testing.T) {
 	inSync, busy := conductor.MemberStatus{InStep: true}, conductor.MemberStatus{InStep: true, Behind: 3}
 	dead := conductor.MemberStatus{Trouble: "connection refused"}
 	lagging := conductor.MemberStatus{URI: "PYRO:bank@h:1", Lagging: true, Behind: 900}
+	loading := conductor.MemberStatus{URI: "PYRO:bank@h:1", Loading: true}
 	refusing := conductor.MemberStatus{Trouble: "pc_set_state: ValueError: cannot load the state as Bank: no class Account"}
 	expired := func(flag string) func(*fakeNode) {
 		return func(n *fakeNode) {
@@ -335,6 +336,8 @@ func TestConditions(t *testing.T) {
 		"a Go replica":                {func(n *fakeNode) { n.goObject("replica.^bank"); n.join("Bank") }, "", 0, ""},
 		"dead members":                {func(n *fakeNode) { n.bank("", 0, dead, dead) }, diagnosis.ReplicatedDown, resyncGrace, "bank has no member in sync, so its calls fail: connection refused"},
 		"a version refuses the state": {func(n *fakeNode) { n.bank("", 0, refusing, inSync) }, diagnosis.MemberUnready, unreadyGrace, "no class Account"},
+		"the last standby lags":       {func(n *fakeNode) { n.bank("", 0, dead, lagging) }, diagnosis.ReplicatedDown, resyncGrace, "Wait for PYRO:bank@h:1"},
+		"the last standby loads":      {func(n *fakeNode) { n.bank("", 0, dead, loading) }, diagnosis.ReplicatedDown, resyncGrace, "Wait for PYRO:bank@h:1"},
 		"all refuse the state":        {func(n *fakeNode) { n.bank("", 0, dead, refusing) }, diagnosis.ReplicatedDown, resyncGrace, "no class Account"},
 		"a standby lags":              {func(n *fakeNode) { n.bank("", 0, inSync, lagging) }, diagnosis.MemberUnready, unreadyGrace, "PYRO:bank@h:1 has a lag of 900"},
 		"a standby follows":           {func(n *fakeNode) { n.bank("", 0, inSync, busy) }, "", 0, ""},

@@ -144,6 +144,8 @@ func refusalOfState(members []conductor.MemberStatus) string {
 	return ""
 }
 
+func isCatchingUp(m conductor.MemberStatus) bool { return m.Loading || m.Lagging }
+
 // checkReplicated checks the replicated Python objects.
 func (c *checker) checkReplicated() {
 	stats := c.Replicated()
@@ -182,6 +184,11 @@ func (c *checker) checkReplicated() {
 			}
 			do := "Start one of them, which gets the saved state, or check the network from the nodes to them.  " +
 				fmt.Sprintf(`If it is no longer needed, retire it with "pyro-cluster replicate end %s --force", which deletes its state from the cluster and saves it to a file`, shellword.Quote(o.Object))
+			if i := slices.IndexFunc(o.Members, isCatchingUp); i >= 0 {
+				m := o.Members[i]
+				why = cmp.Or(o.Trouble, m.Trouble)
+				do = fmt.Sprintf("Wait for %.200s, which is loading the state and would begin again after a restart.  If that does not end, check whether it hangs", m.URI)
+			}
 			if refusal != "" {
 				why, do = refusal, rollBackAdvice
 			}
