@@ -133,6 +133,7 @@ func (p *primary) compact(ctx context.Context) error {
 
 var (
 	errNoSource        = errors.New("no member is in sync")
+	errSourceLags      = errors.New("it does not keep up with the changes")
 	errSnapshotStalled = errors.New("the member has not answered within the node's --primary-timeout")
 )
 
@@ -140,7 +141,8 @@ var (
 // replaced, and not because the state cannot be saved.
 func isInterruption(err error) bool {
 	isShuttingDown := errors.Is(err, python.ConnectionClosedError)
-	return isShuttingDown || errors.Is(err, errConnEnded) || errors.Is(err, errNoSource) || errors.Is(err, errOutdated)
+	lacksSource := errors.Is(err, errNoSource) || errors.Is(err, errSourceLags)
+	return isShuttingDown || lacksSource || errors.Is(err, errConnEnded) || errors.Is(err, errOutdated)
 }
 
 // takeSnapshot copies the state of a member to the log, in pieces between the commits, and purges the deltas
@@ -280,13 +282,21 @@ func (p *primary) askBetweenBatches(ctx context.Context, link *memberLink, step 
 		b, err = link.stepBytes(joinedGet, step, args...)
 		return err
 	}
-	select {
-	case link.tasks <- task:
-		<-done
-	case <-link.ended:
-		err = link.err
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
+	for hasRun := false; !hasRun && err == nil; {
+		// A lagging standby is busy with its resyncs, and the log would grow while it is awaited.
+		if p.isLagging(link) {
+			return nil, fmt.Errorf("member %s: %w", link.uri, errSourceLags)
+		}
+		select {
+		case link.tasks <- task:
+			<-done
+			hasRun = true
+		case <-link.ended:
+			err = link.err
+		case <-time.After(followPause):
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		}
 	}
 	if err == nil {
 		return b, nil

@@ -62,6 +62,16 @@ func (m *primaryMember) laggingLocked() (since time.Time, ok bool) {
 	return time.Time{}, false
 }
 
+// isLagging reports whether the member with this connection is lagging.
+func (p *primary) isLagging(link *memberLink) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.anyLocked(func(m *primaryMember) bool {
+		_, lags := m.laggingLocked()
+		return m.link == link && lags
+	})
+}
+
 // reduceLagLocked records that a resync has succeeded.
 func (m *primaryMember) reduceLagLocked() {
 	since, wasLagging := m.laggingLocked()

@@ -63,6 +63,26 @@ func TestSaveOutlastsAnInterruptedSnapshot(t *testing.T) {
 	}
 }
 
+func TestSnapshotLeavesAStandbyThatBeginsToLag(t *testing.T) {
+	withScrolls(t, "p q", func(w *scrolls) {
+		w.expect(w.client, scrollBytes+1, "add", 1)
+		time.Sleep(time.Second)
+		w.interruptSnapshots(1, func(standby *scroll) {
+			standby.applyTime.Store(int64(2 * time.Minute))
+			w.expect(w.client, scrollBytes+2, "add", 1)
+			time.Sleep(2 * followPause) // its resync becomes due
+		})
+		if err := w.saveWithin(time.Minute); err != nil {
+			t.Error(err)
+		}
+		for _, s := range w.byHost {
+			s.applyTime.Store(0)
+		}
+		time.Sleep(2 * time.Minute) // the resync ends
+		w.agree(scrollBytes + 2)
+	})
+}
+
 func TestSaveSaysWhyItHasNoSnapshot(t *testing.T) {
 	tests := []struct {
 		name   string
