@@ -15,7 +15,7 @@ func TestTwoEqualSnapshotsDoNotProveStability(t *testing.T) {
 	for name, snapshot := range map[string]func() ([]byte, error){
 		"gob": func() ([]byte, error) {
 			var b bytes.Buffer
-			err := gob.NewEncoder(&b).Encode(map[string]int{"eur": 1})
+			err := gob.NewEncoder(&b).Encode(map[string]int{"eur": 1, "usd": 2})
 			return b.Bytes(), err
 		},
 		"an order that rarely changes": func() ([]byte, error) {

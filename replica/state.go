@@ -244,5 +244,5 @@ func (s *state) snapshotObject() (object []byte, err error) {
 func (s *state) isStable(limit time.Duration) bool {
 	snapshot, err := s.snapshotObject()
 	snapshot = bytes.Clone(snapshot) // Snapshot may reuse its buffer
-	return err == nil && !isGob(snapshot) && !s.varies(snapshot, limit)
+	return err == nil && !s.varies(snapshot, limit)
 }
