@@ -66,8 +66,10 @@ class Tenant:
     {ids}
 
 class Cached:
+    {cache_defaults}
     def __init__(self, value):
         self.value, self.cache = value, []
+        {caches}
     def __setstate__(self, state):
         self.value = state["value"]
 
@@ -116,6 +118,7 @@ class Program(NamedTuple):
     fields: int = 0
     measures: int = 0
     ids: int = 0
+    caches: int = 0
     is_renamed: bool = False
     library: int = 0
     python: int = 0  # Each Python has other checksums for the same code.
@@ -127,6 +130,8 @@ class Program(NamedTuple):
             fields=_repeat("extra{0}: int = {0}", self.fields),
             measures=_repeat("extra{0}: float = math.nan", self.measures),
             ids=_repeat("extra{0}: object = field(default_factory=uuid.uuid4)", self.ids),
+            cache_defaults=_repeat("cache{0} = None", self.caches),
+            caches=_repeat("self.cache{0} = None", self.caches),
             mapping="pc.Table" if self.mapping == "table" else "dict",
             session="Session(0)" if self.has_session else None,
         )
@@ -281,7 +286,8 @@ class Life:
         self._seen = seen
 
     def add_fields(self) -> None:
-        self.restart(fields=self._program.fields + 1, measures=self._program.measures + 1)
+        program = self._program
+        self.restart(fields=program.fields + 1, measures=program.measures + 1, caches=program.caches + 1)
         self.write()
 
     def rename(self) -> None:

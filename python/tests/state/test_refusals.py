@@ -128,7 +128,7 @@ def test_cache_that_the_object_of_a_release_drops_outlasts_its_checksum():
 def test_cache_that_a_record_of_a_release_drops_outlasts_an_upgrade_of_the_package(mapping, monkeypatch):
     source = "import pyro_cluster as pc\n" + PLAIN + FORGETS + "        assert pc.connect\n"
     with monkeypatch.context() as release:
-        release.setattr(_dropped.DroppedAttributes, "of", lambda self, cls: [])
+        release.setattr(_dropped.DroppedAttributes, "of", lambda self, cls: None)
         state = Deployment(source, mapping).write(ADD)
     with other_checksums():
         assert "Account.old is stored" in Deployment(source, mapping, state).notes

@@ -122,6 +122,64 @@ def test_no_other_read_is_committed(mapping):
         assert RANDOM_NOTE in server.notes
 
 
+OMITTING = """
+class Shop:
+    def __init__(self, mapping):
+        self.accounts, self.owner, self.fee = mapping(), None, 0
+    def __getstate__(self):
+        return dict(accounts=self.accounts, owner=self.owner, {})
+"""
+ENTRY = "@dataclass\nclass Entry: ...\n"
+# What the old and the new version have besides the random default.
+ONE_WAY = {
+    "property": ("    id = property(lambda self: 0)\n" + ENTRY, ENTRY),
+    "alias": (ENTRY, "@dataclass\nclass Item: ...\nEntry = Item"),
+    "omitted attribute": (ENTRY + OMITTING.format("fee=self.fee"), ENTRY + OMITTING.format("")),
+}
+
+
+@pytest.mark.parametrize("change", ONE_WAY)
+def test_read_commits_no_change_that_harms_the_previous_version(change):
+    old, new = versions("dataclass")
+    in_old, in_new = ONE_WAY[change]
+    state = Deployment(old + in_old, "table").write("shop.owner, shop.accounts[0] = Account(), Entry()")
+    server = Deployment(new + in_new, "table", state)
+    assert not server.state.needs_commit
+    assert RANDOM_NOTE in server.notes
+
+
+@pytest.mark.parametrize("cache", ["Summary()", "lambda: 0"])
+def test_read_does_not_commit_its_cache(mapping, cache):
+    old, new = versions("dataclass")
+    state = Deployment(old, mapping).write("shop.owner = Account()")
+    server = Deployment(new + "class Summary: ...", mapping, state)
+    drawn = server.read(f"setattr(shop, 'cache', {cache}) or shop.owner.id")
+    whole, change = server.state.dump(), server.state.delta(b"id", b"")
+    for committed in whole, change if mapping == "dict" else change[0]:
+        assert Deployment(old, mapping, committed).read("shop.owner.id") == drawn
+
+
+@pytest.mark.parametrize(("equal_draws", "records"), [(10, 1), (100, 200)])
+def test_random_default_that_mostly_repeats_is_committed(equal_draws, records):
+    old, _ = versions("dataclass")
+    new = old + f"    group: bool = field(default_factory=lambda: next(draws) == {equal_draws})\n"
+    state = Deployment(old, "dict").write(f"shop.owners = [Account() for _ in range({records})]")
+    assert Deployment(new + "draws = iter(range(1000))", "dict", state).state.needs_commit
+
+
+def test_new_time_zone_does_not_prevent_the_commit():
+    old, new = versions("dataclass")
+    state = Deployment(old, "dict").write("shop.owner = Account()")
+    new = f"import zoneinfo\n{new}    zone: object = zoneinfo.ZoneInfo('UTC')"
+    assert Deployment(new, "dict", state).state.needs_commit
+
+
+def test_load_does_not_run_the_factory_of_an_omitted_field():
+    old = "@dataclass\nclass Shop:\n    kind: type\n    def __getstate__(self):\n        return {'kind': self.kind}\n"
+    new = old + "    connection: object = field(default_factory=lambda: opened.append(1))\nopened = []"
+    assert Deployment(new, "dict", Deployment(old, "dict").write()).read("opened") == [1]
+
+
 SERVED = """
 class Shop:
     def __init__(self, mapping):

@@ -23,6 +23,7 @@ from ._arrays import attribute_names, overlapping
 from ._stale import KeptRecords, OmittedAttributes, referred_to_from_outside
 
 _READ_CHECK_INTERVAL = 60.0  # seconds between two checks that a read-only method changes nothing
+_PARTS_PER_SAVE = 1000  # how many parts outside of tables are searched for arrays, on average
 
 
 class _Place(NamedTuple):
@@ -56,6 +57,7 @@ class Misuse:
         self._next_read_check: dict[str, float] = {}
         self._class_attributes = _class_containers(type(initial), attributes(initial), codec)
         self._watched_classes = 0
+        self._saves_until_search = 0
         for name, (container, _) in self._class_attributes.items():
             if type(container) is Table:
                 self._report(self._in_class(name), has_atomic)
@@ -89,7 +91,15 @@ class Misuse:
         self._check_omitted(obj, saved, atomic)
         if self._codec.has_arrays:
             in_entries = {identity: owner.parts[identity] for identity, owner in saved.owners.items()}
-            self._note_shared_memory([obj, *saved.touched], saved.rest_parts | in_entries)
+            self._note_shared_memory([obj, *saved.touched], self._rest_to_search(saved) | in_entries)
+
+    def _rest_to_search(self, saved: Writeback) -> Parts:
+        """Return the parts outside of tables, or none if they are many and were searched for arrays recently."""
+        if self._saves_until_search:
+            self._saves_until_search -= 1
+            return {}
+        self._saves_until_search = len(saved.rest_parts) // _PARTS_PER_SAVE
+        return saved.rest_parts
 
     def _note_shared_memory(self, roots: list[object], parts: Parts) -> None:
         pairs = overlapping(part for _, part in parts.values())

@@ -45,11 +45,12 @@ class StateCodec:
         self.classes: list[type] = []
         """The classes of the records that were loaded so far."""
         self.has_arrays = False
-        """Whether a pickle with values of numpy was loaded so far."""
+        """Whether a pickle with an array of numpy was loaded so far."""
         self.is_taking_over = False
         """Whether the object is being saved as it was loaded, and not after a call."""
         self._resolvers: dict[str, Resolver] = {}
         self._verified = b"", b""  # the latest pickle that is known to load, and the state with it
+        self._verified_revision = 0  # the revision of the upgrader that the header of that state reflects
         self._headers: dict[tuple[object, ...], bytes] = {}
         self.upgrader = new_upgrader(self)
 
@@ -68,8 +69,9 @@ class StateCodec:
         """Like ``dump``, and also return the pickle in the state."""
         try:
             saved = pickle_with(obj, tables)
-            if saved.data != self._verified[0]:
+            if saved.data != self._verified[0] or self._verified_revision != self.upgrader.revision:
                 self._verified = saved.data, self._verify(obj, saved, tables) + saved.data
+                self._verified_revision = self.upgrader.revision
         except Exception as error:
             raise self._cannot_save(obj, tables, self.initial.local, error) from error
         self.initial.check_shared(obj)
@@ -152,7 +154,7 @@ class StateCodec:
         found = self.allowed.resolve(self.module if moved else module, qualname)
         if is_record_class(found):
             self.classes.append(found)
-        if module == "numpy":
+        if module.startswith("numpy") and qualname not in ("dtype", "scalar"):
             self.has_arrays = True
         return found
 

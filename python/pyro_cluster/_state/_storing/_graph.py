@@ -98,11 +98,17 @@ def is_mutable(obj: object) -> bool:
     return hashing is None or hashing is object.__hash__
 
 
+def _leads_to(value: object, targets: Container[int]) -> bool:
+    """Report whether a value leads to any of some ids. The search stops there, since all the state may lie beyond."""
+    on_the_way, _ = walk(value, targets, GLOBAL)
+    return any(id(part) in targets for part in gc.get_referents(*on_the_way.values()))
+
+
 def rebind(value: Any, replacements: Mapping[int, object], depth: int = 8) -> Any:
     """Return ``value`` with objects replaced by id, also within bound methods, partials and plain containers."""
     if id(value) in replacements:
         return replacements[id(value)]
-    if depth == 0 or replacements.keys().isdisjoint(reachable(value)):
+    if depth == 0 or not _leads_to(value, replacements):
         return value
 
     def again(part: Any) -> Any:

@@ -83,6 +83,9 @@ class EntryUpgrader(Protocol):
     def check_arrivals(self) -> None:
         """Raise unless this version can load the entries that have arrived. This may add to internal tables."""
 
+    def adds_classes(self) -> bool:
+        """Report whether an uncommitted schema names a class that the previous version may lack."""
+
 
 class Checks(Protocol):
     """Watches the calls for misuse. It changes no state, but it may fail an atomic call with a TypeError."""

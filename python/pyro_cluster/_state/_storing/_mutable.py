@@ -39,7 +39,7 @@ class MutableRecords:
         return self._by_class[cls]
 
     def _is_mutable_with_hash(self, cls: Any) -> bool:
-        return self._codec.allowed.owns(cls) and not is_frozen(cls)
+        return self._codec.allowed.owns(cls) and not _is_frozen(cls)
 
     def first_shared(self, shared: Iterable[int], parts: Parts) -> int | None:
         """Return the outermost of some mutable parts that must not be in two places."""
@@ -47,9 +47,10 @@ class MutableRecords:
         return next((identity for identity in in_order if not self.may_be_shared(identity, parts)), None)
 
     def may_be_shared(self, identity: int, parts: Parts) -> bool:
+        return self._is_constant(identity, parts) or _is_layout_of_frame(identity, parts)
+
+    def _is_constant(self, identity: int, parts: Parts) -> bool:
         """Recognize the attributes of a frozen record, and what is pickled by name, like a function or a time zone."""
-        if _is_layout_of_frame(identity, parts):
-            return True
         _, part = parts[identity]
         for _, holder in parts.values():
             if part is dict_of(holder) or part is slot_values(holder).get("__pydantic_fields_set__"):
@@ -75,11 +76,12 @@ def _is_layout_of_frame(identity: int, parts: Parts) -> bool:
     return identity in reachable(layouts)
 
 
-def is_frozen(cls: Any) -> bool:
+def _is_frozen(cls: Any) -> bool:
     """Recognize the frozen classes of dataclasses, msgspec, pydantic and attrs."""
     options = (getattr(cls, name, None) for name in ("__dataclass_params__", "__struct_config__"))
+    config = getattr(cls, "model_config", None)  # Outside of pydantic, this may be an ordinary field.
     return bool(
         any(getattr(each, "frozen", False) for each in options)
-        or getattr(cls, "model_config", {}).get("frozen")
+        or (isinstance(config, dict) and config.get("frozen"))
         or cls.__setattr__.__name__ == "_frozen_setattrs"
     )

@@ -51,7 +51,10 @@ class StoredObject:
         self.leader_commits_reads = False
         """Whether the leader acts on ``needs_commit``."""
         self.needs_commit = False
-        """Whether the latest load has drawn random defaults, which must be committed before a read is answered."""
+        """Whether the latest load has drawn random defaults, which must be committed before a read is answered.
+
+        Until a call writes, the state is then the savepoint. A cache that a read fills may be unfit to be committed.
+        """
         self._name, self._limit = name, max_table_bytes
         self._has_atomic = has_atomic
         self._codec = codec
@@ -108,6 +111,7 @@ class StoredObject:
 
     def _end_wait_for_write(self) -> None:
         self._awaits_first_write, self._as_arrived = False, None
+        self.needs_commit = False
         self._notes.set_uncommitted([])
 
     def _run(self, run: Callable[[Any], Any], reading: bool = False) -> Any:
@@ -252,7 +256,7 @@ class StoredObject:
         """Return all of the state."""
         if self._awaits_first_write:
             return self._as_arrived or b"".join(self._store.snapshot())
-        rest = self._save()
+        rest = self._savepoint if self.needs_commit and self._savepoint else self._save()
         return self._store.dump() if self._tables else rest
 
     def delta(self, delta_id: bytes, committed: bytes) -> bytes | tuple[bytes, bool, Sizes]:
@@ -260,10 +264,8 @@ class StoredObject:
         self._store.confirm(committed)
         if self._awaits_first_write:
             return self._as_arrived or (self._store.send_nothing(delta_id), False, self.sizes())
-        if self._tables:
-            self._save_after_reads()
-        elif self._savepoint is None or self._after_reads:
-            self._save()
+        if not self.needs_commit:
+            self._save_batch()
         if not self._tables:
             assert self._savepoint is not None
             self._reset()
@@ -271,6 +273,12 @@ class StoredObject:
         whole = not self._leader_has_snapshot
         self._leader_has_snapshot = True
         return self._store.send(delta_id, whole), whole, self.sizes()
+
+    def _save_batch(self) -> None:
+        if self._tables:
+            self._save_after_reads()
+        elif self._savepoint is None or self._after_reads:
+            self._save()
 
     def snapshot(self, committed: bytes) -> tuple[bytes, Iterator[bytes]]:
         """Return the latest state that is known to be committed, and its mark."""
@@ -375,17 +383,21 @@ class StoredObject:
         """Ask for a commit of new random defaults, or give a note if that might shut the previous version out."""
         fields = self._codec.upgrader.random_defaults()
         may_commit = bool(fields) and self.leader_commits_reads and not has_touched_entries
-        self.needs_commit = may_commit and self._writer_loads_upgraded(state)
+        self.needs_commit = may_commit and self._save_upgraded(state)
         self._notes.set_uncommitted([] if self.needs_commit else fields)
 
-    def _writer_loads_upgraded(self, state: bytes) -> bool:
-        if self._codec.version_of(state) < self._codec.version:
+    def _save_upgraded(self, state: bytes) -> bool:
+        """Make the loaded object the savepoint if the writer of ``state`` would load that, and report whether it is."""
+        if self._codec.version_of(state) < self._codec.version or self._entries.upgrader.adds_classes():
             return False
         try:
-            upgraded = self._prepare(limited=False).rest
+            saved = self._prepare(limited=False)
         except TypeError:
             return False  # A commit would fail, and the read with it.
-        return self._codec.upgrader.writer_loads(upgraded)
+        if not self._codec.upgrader.writer_loads(saved.rest):
+            return False
+        self._keep(saved)
+        return True
 
 
 def _refuse_changes(tables: Iterable[AnyTable], reason: str | None) -> None:

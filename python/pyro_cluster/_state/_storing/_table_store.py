@@ -65,6 +65,9 @@ class Store:
                 return delta.tables[table]
         return self._tables.get(table, {})
 
+    def committed_keys(self, table: int) -> Iterable[Any]:
+        return self._tables.get(table, {}).keys()
+
     def edit(self, table: int) -> Overlay:
         if table not in self._open.tables:
             self._open.tables[table] = Overlay(self.read(table))

@@ -29,7 +29,8 @@ class Application:
     @property
     def revision(self) -> int:
         """Grows whenever the server learns something that changes a definition or adds a note."""
-        return len(self.round_trip.tolerated) + len(self.dropped) + len(self.losing_members) + len(self.refusals.notes)
+        tolerated = len(self.round_trip.tolerated) + len(self.losing_members)
+        return tolerated + self.dropped.revision + len(self.refusals.notes)
 
     def definitions_of(self, found: Mapping[Name, Any]) -> list[Any]:
         """Return the value of the key "classes", for the classes and functions in a pickle."""
@@ -38,7 +39,7 @@ class Application:
 
     def definition_of(self, cls: type) -> Definition:
         is_unstable = cls in self.round_trip.tolerated
-        return examine(cls).definition._replace(unstable=is_unstable, dropped=self.dropped.of(cls) or None)
+        return examine(cls).definition._replace(unstable=is_unstable, dropped=self.dropped.of(cls))
 
     def migrating(self, found: Iterable[Any]) -> list[type]:
         """Return the checked classes that decide themselves what a stored record becomes."""

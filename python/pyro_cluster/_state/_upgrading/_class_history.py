@@ -44,7 +44,9 @@ class ClassHistory:
         self._dropped.setdefault(written.code, set()).update(written.dropped or ())
 
     def with_dropped(self, written: Definition) -> Definition:
-        """Add to a definition the attributes that the same code was later seen to drop."""
+        """Add to a definition of a release up to 0.7 the attributes that the same code was later seen to drop."""
+        if written.dropped is not None:
+            return written
         return written._replace(dropped=sorted(self._dropped.get(written.code, ())) or None)
 
     def __contains__(self, definition: Definition) -> bool:

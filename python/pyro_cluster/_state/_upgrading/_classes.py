@@ -55,7 +55,7 @@ class Definition(NamedTuple):
     unstable: bool | None = None
     """Whether records were stored although they change when they are loaded."""
     dropped: list[str] | None = None
-    """The stored attributes that this version was seen not to restore. Releases up to 0.7 record none."""
+    """The stored attributes that this version was seen to drop, and never to keep. Releases up to 0.7 have None."""
 
     @classmethod
     def from_json(cls, layout: list[str] | None, rest: Mapping[str, Any] | None) -> Definition:

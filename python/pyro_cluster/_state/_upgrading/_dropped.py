@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import collections
 from collections.abc import Collection, Iterable
 from typing import Any
 
@@ -16,12 +17,21 @@ class DroppedAttributes:
 
     def __init__(self) -> None:
         self._found: set[tuple[type, str]] = set()
+        self._kept = collections.defaultdict[type, set[str]](set)
 
-    def __len__(self) -> int:
-        return len(self._found)
+    @property
+    def revision(self) -> int:
+        """Grows when an attribute is first seen to be dropped, and again if another record keeps it."""
+        return sum(2 if name in self._kept[cls] else 1 for cls, name in self._found) if self._found else 0
 
-    def of(self, cls: type) -> list[str]:
-        return sorted(name for owner, name in self._found if owner is cls)
+    def of(self, cls: type) -> list[str] | None:
+        """Return what the next version may drop too, since no record has kept it. None is for a class without hooks."""
+        if not examine(cls).migrates:
+            return None
+        return sorted(name for owner, name in self._found if owner is cls and name not in self._kept[cls])
+
+    def note_kept(self, cls: type, names: Iterable[str]) -> None:
+        self._kept[cls].update(names)
 
     def find_in_saved(self, saved: Pickle, copy: Loaded, classes: Collection[type]) -> None:
         """Compare the records of some classes with their copies."""
@@ -31,7 +41,9 @@ class DroppedAttributes:
                 self.compare(record, copies[position])
 
     def compare(self, record: object, copy: object) -> None:
-        if missing := held_values(record).keys() - held_values(copy).keys():
+        kept = held_values(copy)
+        self.note_kept(type(record), kept)
+        if missing := held_values(record).keys() - kept.keys():
             self._add(type(record), missing.intersection(_names_to_store(record)))
 
     def find_in_stored(self, pickled: bytes, loaded: Loaded, classes: Collection[type]) -> None:
@@ -40,8 +52,9 @@ class DroppedAttributes:
         for position, stored in stored_records(pickled).items():
             cls: type = type(parts[position])
             if cls in classes:
-                now = examine(cls)
-                missing = set(stored.form().names).difference(held_values(parts[position]), now.computed)
+                now, kept = examine(cls), held_values(parts[position])
+                self.note_kept(cls, kept)
+                missing = set(stored.form().names).difference(kept, now.computed)
                 self._add(cls, missing.intersection(now.layout + now.assigned))
 
     def _add(self, cls: type, names: Iterable[str]) -> None:

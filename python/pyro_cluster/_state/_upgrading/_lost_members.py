@@ -6,33 +6,64 @@ all such records are equal at that moment, and a set keeps only one of them.
 
 from __future__ import annotations
 
-import pickle
-from collections.abc import Collection
+import collections
+import itertools
+from collections.abc import Collection, Iterable
+from typing import Any
 
-from .._storing._graph import reachable
-from .._storing._mutable import is_frozen
 from .._storing._pickling import Loaded, Pickle
 
-_CONTAINERS = frozenset({set, frozenset, dict})
-_SET_OPCODES = pickle.EMPTY_SET + pickle.MEMOIZE, pickle.FROZENSET + pickle.MEMOIZE
+_CONTAINERS = frozenset({set, frozenset, dict, collections.defaultdict, collections.OrderedDict})
 
 
-def losing_members(saved: Pickle, copy: Loaded, hashed: Collection[type], has_migration: bool) -> set[type]:
-    """Return those of the ``hashed`` classes whose records are the members of a container that has shrunk."""
-    may_have_set = any(opcodes in saved.data for opcodes in _SET_OPCODES)
-    if not may_have_set and all(map(is_frozen, hashed)):  # This spares the usual frozen records the search.
-        return set()
+def keyed_containers(loaded: Loaded, hashed: Collection[type]) -> dict[int, Any]:
+    """Return the sets and dicts that have records of the ``hashed`` classes in their keys, by position."""
+    if not hashed:
+        return {}
+    parts = loaded.parts()
+    containers = [part for part in parts.values() if type(part) in _CONTAINERS]
+    if not _classes_in_keys(containers, hashed):  # This spares most states a search of each container.
+        return {}
+    return {at: part for at, part in parts.items() if type(part) in _CONTAINERS and _classes_in_keys([part], hashed)}
 
-    found: set[type] = set()
-    copies = copy.parts()
-    for position, part in saved.parts().values():
-        if type(part) not in _CONTAINERS or len(copies[position]) >= len(part):
-            continue
-        within = reachable(list(part))
-        may_have_collided = id(part) in within and len(copies[position]) > 0
-        if may_have_collided or not has_migration:  # A __setstate__ may remove members on purpose.
-            found.update(type(each) for each in within.values() if type(each) in hashed)
-    return found
+
+def losing_members(saved: Pickle, keyed: dict[int, Any], hashed: Collection[type], has_migration: bool) -> set[type]:
+    """Return the classes in the keys of those ``keyed`` containers that were larger when they were saved."""
+    originals = dict(saved.parts().values())
+    shrunk = [copy for position, copy in keyed.items() if len(copy) < len(originals[position])]
+    # A __setstate__ may remove members on purpose. But only a collision leaves a member behind under a wrong hash.
+    return misplaced_members(shrunk, hashed) if has_migration else _classes_in_keys(shrunk, hashed)
+
+
+def misplaced_members(containers: Iterable[Any], hashed: Collection[type]) -> set[type]:
+    """Return the classes in the keys of those containers in which a lookup misses a member."""
+    return _classes_in_keys([each for each in containers if not _finds_members(each)], hashed)
+
+
+def _finds_members(container: Any) -> bool:
+    try:
+        # These copies keep the stored hashes. A dict itself may find a key by chance, since it tests identity first.
+        members = set(dict(container) if isinstance(container, dict) else container)
+        return all(member in members for member in members)
+    except Exception:  # noqa: BLE001 - __hash__ may raise anything, and an OrderedDict raises KeyError
+        return False
+
+
+def _classes_in_keys(containers: list[Any], hashed: Collection[type]) -> set[type]:
+    # The iterator of an OrderedDict would look each key up.
+    iterables = [dict.keys(each) if type(each) is collections.OrderedDict else each for each in containers]
+    keys = list(itertools.chain.from_iterable(iterables))
+    classes = set(map(type, keys))
+    if compound := {cls for cls in classes if issubclass(cls, tuple | frozenset)}:
+        classes |= _classes_in_keys([key for key in keys if type(key) in compound], hashed)
+    return classes.intersection(hashed)
+
+
+def explain_misplaced_members(cls: type) -> str:
+    return (
+        f"a set or dict of {cls.__qualname__} records does not find its members once it is loaded, since pickle hashes "
+        "them before they have their fields: link such records by their keys or in lists"
+    )
 
 
 def explain_lost_members(cls: type) -> str:

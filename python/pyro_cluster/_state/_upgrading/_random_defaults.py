@@ -6,7 +6,7 @@ Each load draws other values for them, until a commit stores them. So the first 
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 
 from .._storing._allowlist import is_standard
 from .._storing._graph import slots
@@ -15,31 +15,46 @@ from ._stored import stored_names
 from ._table_reader import is_constant
 from ._upgrade import Change
 
+_DRAWS = 32  # A default with few values, such as a random group, often gives the same one twice.
+
 
 class RandomDefaults:
-    """Watches the load of one pickle."""
+    """Watches the load of one pickle. ``local`` are the attributes of the served object that are never saved."""
 
-    def __init__(self, changes: Iterable[Change] = (), pickled: bytes = b"", served: type | None = None) -> None:
+    def __init__(
+        self,
+        changes: Iterable[Change] = (),
+        pickled: bytes = b"",
+        served: type | None = None,
+        local: Collection[str] = (),
+    ) -> None:
         self._changes = list(changes)
         self._pickled = pickled if self._changes else b""
-        self._tried: set[tuple[Name, str]] = set()
+        self._first_draws: dict[tuple[Name, str], bytes] = {}
         self.fields: list[str] = []
         """The fields that have got such a default, each with the name of its class."""
         for _, now, written in self._changes:
             gets_defaults_from_constructor = now.is_positional or (now.cls is served and bool(now.fields))
             if gets_defaults_from_constructor and written.layout is not None:
-                defaults = now.new_defaults(written.layout).items()
-                self.fields += (f"{now.name}.{field}" for field, default in defaults if not is_constant(default))
+                omitted = local if now.cls is served else ()
+                for field, default in now.new_defaults([*written.layout, *omitted]).items():
+                    if not all(is_constant(default) for _ in range(_DRAWS // 2)):
+                        self.fields.append(f"{now.name}.{field}")
 
     def choose(self, name: Name, field: str, default: Callable[[], object]) -> object:
-        """Return the default of a new field. For the first record that lacks the field, compare it with a second."""
-        value = default()
-        if (name, field) not in self._tried:
-            self._tried.add((name, field))
-            with contextlib.suppress(Exception):  # A value that cannot be saved cannot be committed either.
-                if dumps(value) != dumps(default()):
-                    self.fields.append(f"{name[1]}.{field}")
+        """Return the default of a new field, and note whether it is random."""
+        value, label = default(), f"{name[1]}.{field}"
+        with contextlib.suppress(Exception):  # A value that cannot be saved cannot be committed either.
+            if label not in self.fields and self._varies((name, field), dumps(value), default):
+                self.fields.append(label)
         return value
+
+    def _varies(self, key: tuple[Name, str], drawn: bytes, default: Callable[[], object]) -> bool:
+        if key not in self._first_draws:
+            self._first_draws[key] = drawn
+            return any(dumps(default()) != drawn for _ in range(_DRAWS))
+        # A default that is computed from its record differs between records too, so it is drawn once more.
+        return drawn != self._first_draws[key] and drawn != dumps(default())
 
     def writer_loads(self, upgraded: bytes) -> bool:
         """Report whether the version that wrote the pickle is sure to load what this version has made of it."""
@@ -56,5 +71,8 @@ def _only_gains_attributes(change: Change) -> bool:
     has = [*now.layout, *now.assigned, *now.definition.private_attributes]
     if had == has:
         return written.arguments == now.definition.arguments
+    replaces_property = not set(has).difference(had).isdisjoint(written.computed or ())
+    if replaces_property:
+        return False
     keeps_unknown = now.kind == "pydantic" or (now.has_dict and not slots(now.cls) and not now.is_constructed)
     return keeps_unknown and set(had) <= set(has) and not now.chooses_state

@@ -47,6 +47,11 @@ class Refusals:
             raise error
         self._note(declared[0], str(error))
 
+    def warn(self, note: str) -> None:
+        """Give a note about something that a correct program may do too."""
+        if note not in self.notes:
+            self.notes.append(note)
+
     def checking(self, cls: type) -> _Checking:
         """Return a context that passes the UnpicklingError of a check to ``refuse``."""
         return _Checking(self, cls)

@@ -9,11 +9,12 @@ from pickle import UnpicklingError
 from typing import Any, cast
 
 from .._storing._codec import describe_failed_load
-from .._storing._pickling import Name
+from .._storing._pickling import Name, Pickle
 from .._storing._table_entries import EntryCodec
 from .._storing._table_schemas import PREFIX_BYTES, SCHEMAS
 from .._storing._table_store import Store
 from ._application import Application
+from ._classes import held_values
 from ._comparison import declared_difference
 from ._stored import stored_records, stored_tables
 from ._table_examples import Examples
@@ -120,11 +121,13 @@ class EntryCheck:
     def _check_entry(self, stored: bytes, schema: Schema) -> None:
         value = self._reader.decode(stored, checking=True)
         try:
-            upgraded = self._entries.pickle(value).data
+            saved = self._entries.pickle(value)
         except Exception as error:  # noqa: BLE001 - __getstate__ may raise anything
             problem = UnpicklingError(f"a loaded entry cannot be saved again: {describe_failed_load(error)}")
             self._refusals.refuse_together([now.cls for now in schema.classes.values()], problem)
             return
+        self._note_kept(saved, schema)
+        upgraded = saved.data
         if upgraded == stored[PREFIX_BYTES:]:
             return
         if schema not in self._searched:
@@ -134,6 +137,13 @@ class EntryCheck:
         if schema.suspects:
             self._check_stable(stored, schema, value, upgraded)
         self._examples.offer(stored, upgraded)
+
+    def _note_kept(self, saved: Pickle, schema: Schema) -> None:
+        """Keep what another entry drops from excusing a later loss in this one."""
+        if layouts := schema.layouts_without_dropped:
+            for _, part in saved.parts().values():
+                if type(part) in layouts:
+                    self._application.dropped.note_kept(type(part), held_values(part).keys() & layouts[type(part)])
 
     def _check_stable(self, stored: bytes, schema: Schema, value: object, upgraded: bytes) -> None:
         """Check that migrating an entry is deterministic and idempotent, since every load migrates it again."""
@@ -183,13 +193,18 @@ class EntryCheck:
                         self._refusals.refuse(now.cls, varying_default(name, field))
 
             # A version that has served before is a rollback. Any other may have moved the field.
-            # If only its code is new, the examples show whether it reads the entries in another way.
+            # If only its checksum is new, it may also be that version under another Python.
             has_other_fields = bool(set(now.layout) - set(old) - pinned.keys())
-            is_rollback = self._schemas.history(now).has_served_with_any_code
-            may_have_moved = (has_other_fields or now.migrates) and not is_rollback
+            history = self._schemas.history(now)
+            may_have_moved = (has_other_fields or now.migrates) and not history.has_served
             for field, stored in pinned.items():
                 if field not in now.layout and field not in now.private_defaults:
-                    is_lost = may_have_moved
+                    is_lost = may_have_moved and not history.has_served_with_any_code
+                    if may_have_moved and not is_lost:
+                        self._refusals.warn(
+                            f"older entries have {now.name}.{field} only as a default, which __setstate__ never sees: "
+                            "if this version converts that field, first let one that declares it touch all entries"
+                        )
                 elif now.is_positional:
                     is_lost = field not in defaults or _differ(self._reader.decode(stored), defaults[field]())
                 else:

@@ -8,16 +8,19 @@ must load both to the same value.
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import reprlib
 from collections.abc import Callable, Iterable
 from pickle import UnpicklingError
 
+from .._storing._graph import reachable
 from .._storing._pickling import dumps
 from .._storing._table_entries import EntryCodec
 from .._storing._table_schemas import PREFIX_BYTES
 from .._storing._table_store import Store
 from ._application import Application
+from ._classes import held_values
 from ._comparison import declared_difference
 from ._table_reader import DEFAULTS, EntryReader
 from ._table_schemas import Schema
@@ -33,7 +36,7 @@ class Examples:
     def __init__(self, application: Application, entries: EntryCodec, reader: EntryReader, store: Store) -> None:
         self._codec, self._round_trip = application.codec, application.round_trip
         self._entries, self._reader, self._store = entries, reader, store
-        self._refusals = application.refusals
+        self._application, self._refusals = application, application.refusals
         self._accepted: set[bytes] = set()
         # Example entries, by schema prefix and then by how much the upgrade changes their size.
         self._chosen: dict[bytes, dict[int, bytes]] = {}
@@ -62,17 +65,19 @@ class Examples:
     def _check(self, before: bytes, after: bytes, live: Callable[[], set[Schema]]) -> None:
         schemas = self._reader.schemas
         old, migrated = schemas.of(before), schemas.of(after)
-        if not self._round_trip.tolerated.isdisjoint(old.suspects):
-            return
         try:
             value = self._reader.decode(before)
         except Exception:  # noqa: BLE001 - if the entry still exists, its own check reports this
             return
+        unstable = self._round_trip.tolerated.intersection(old.suspects)
+        if unstable and _holds_stable_records(value, unstable, old):
+            return
+        has_loaded = True
         try:
-            libraries = old.written if self._may_blame_libraries(before, value, migrated) else ()
-            difference = self._refusals.difference(self._reader.decode(after), value, libraries)
+            difference = self._difference(before, after, value, unstable)
         except Exception as error:  # noqa: BLE001 - it is reported below
-            difference = f"what that has made of one does not load: {reprlib.repr(error)}"
+            has_loaded = False
+            difference = None if unstable else f"what that has made of one does not load: {reprlib.repr(error)}"
         if difference is None:
             return
 
@@ -89,7 +94,32 @@ class Examples:
                 "from a clock, or first let a method of the previous version, not a read_only one, touch all entries. "
                 "If the first value is wrong, do neither: then a version converts wrongly, and needs to be corrected"
             )
+            if has_loaded:  # The comparison has left out the classes that ``tolerate`` names.
+                raise refusal
             self._refusals.refuse_together([now.cls for now in old.classes.values()], refusal)
+
+    def _difference(self, before: bytes, after: bytes, value: object, unstable: set[type]) -> str | None:
+        """Compare ``value``, which this version has made of ``before``, with what an earlier one has made of it."""
+        old, migrated = self._reader.schemas.of(before), self._reader.schemas.of(after)
+        libraries = old.written if self._may_blame_libraries(before, value, migrated) else ()
+        expected = self._reader.decode(after)
+        if self._refusals.difference(expected, value, libraries, unstable) is None:
+            return None
+
+        saved = self._entries.pickle(value)
+        is_own_example = not migrated.upgrade.changes and saved.data == after[PREFIX_BYTES:]
+        if is_own_example:
+            return None
+
+        # A new field gets its default after __setstate__ has run, so only ``expected`` has lost what that drops.
+        # If the earlier version had kept the attribute, ``after`` would not have loaded.
+        copies = self._codec.unpickle(saved.data).parts()
+        for position, record in saved.parts().values():
+            if type(record) in migrated.suspects:
+                for name in held_values(record).keys() - held_values(copies[position]).keys():
+                    with contextlib.suppress(AttributeError):
+                        object.__delattr__(record, name)
+        return self._refusals.difference(expected, value, libraries, unstable)
 
     def _may_blame_libraries(self, before: bytes, value: object, migrated: Schema) -> bool:
         """Report whether the objects of libraries in an example may differ. A new migration must not change them."""
@@ -122,8 +152,9 @@ class Examples:
         for before in chosen:
             if before not in self._results:
                 saved = self._entries.pickle(self._reader.decode(before))
-                found = self._codec.unpickle(saved.data).found
-                self._results[before] = self._reader.schemas.text_for(found), saved.data
+                copy = self._codec.unpickle(saved.data)
+                self._application.note_dropped(saved.data, copy)
+                self._results[before] = self._reader.schemas.text_for(copy.found), saved.data
             text, pickled = self._results[before]
             pairs.append((before, self._entries.schemas.prefix_for(text) + pickled))
         return _NO_SCHEMA + dumps(pairs)
@@ -131,6 +162,13 @@ class Examples:
     def _stored(self) -> dict[tuple[str, bytes], bytes]:
         table = self._store.read(DEFAULTS)
         return {key: table[key] for key in table if key[0] == _KEY}
+
+
+def _holds_stable_records(value: object, unstable: set[type], schema: Schema) -> bool:
+    """Report whether an unstable record leads to records of other classes, which it may change at each load too."""
+    records = [part for part in reachable(value).values() if type(part) in unstable]
+    stable = {now.cls for now in schema.classes.values()} - unstable
+    return any(type(part) in stable for part in reachable(records).values())
 
 
 def _has_written(version: Schema, live: Iterable[Schema]) -> bool:

@@ -63,6 +63,12 @@ class Schema:
         return self._application.round_trip.suspects(now.cls for now in self.classes.values())
 
     @functools.cached_property
+    def layouts_without_dropped(self) -> dict[type, list[str]]:
+        """The stored layouts of the classes whose writer had hooks, and has not recorded what they drop."""
+        definitions = {now.cls: self.written[name] for name, now in self.classes.items() if now.migrates}
+        return {cls: each.layout or [] for cls, each in definitions.items() if each.code and each.dropped is None}
+
+    @functools.cached_property
     def is_current(self) -> bool:
         return not self.upgrade.changes and not self._has_moved
 

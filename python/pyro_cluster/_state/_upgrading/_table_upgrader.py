@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from .._storing._allowlist import is_standard
 from .._storing._pickling import Loaded, Name, Pickle
 from .._storing._table_entries import EntryCodec
+from .._storing._table_schemas import SCHEMAS
 from .._storing._table_store import Store
 from ._application import Application
 from ._table_check import EntryCheck
@@ -18,6 +20,7 @@ class TableUpgrader:
     """The ``EntryUpgrader`` of one store."""
 
     def __init__(self, application: Application, entries: EntryCodec, store: Store) -> None:
+        self._store = store
         self._writes = WriteCheck(application)
         self._copier = EntryCopier(entries, application.codec)
         self._reader = EntryReader(application, entries, store)
@@ -40,3 +43,9 @@ class TableUpgrader:
 
     def check_arrivals(self) -> None:
         self._check.check()
+
+    def adds_classes(self) -> bool:
+        schemas = self._reader.schemas.all()
+        known = {name for prefix in self._store.committed_keys(SCHEMAS) for name in schemas[prefix].written}
+        named = {name for schema in schemas.values() for name in schema.written}
+        return not all(map(is_standard, named - known))

@@ -39,6 +39,10 @@ class ClassUpgrader:
         self._round_trip = self._application.round_trip
         self._random = RandomDefaults()
         self._writes = WriteCheck(self._application)
+        self._searched_header: Mapping[str, Any] = {}  # that of the latest state searched for dropped attributes
+        # The next two describe the latest load.
+        self._may_lose_members = True
+        self._omits_stored_attribute = False
 
     @property
     def revision(self) -> int:
@@ -57,11 +61,15 @@ class ClassUpgrader:
     def load(self, header: Mapping[str, Any], pickled: bytes, unpickle: Callable[[bytes], Loaded], check: bool) -> Any:
         def unpickle_and_note(data: bytes) -> Loaded:
             loaded = unpickle(data)
-            self._application.note_dropped(data, loaded)
+            if header != self._searched_header:  # The search is too slow for each resync, and writes repeat it.
+                self._searched_header = header
+                self._application.note_dropped(data, loaded)
+            self._may_lose_members = bool(upgrade.changes) or self._writes.has_records_as_keys(loaded)
             return loaded
 
         upgrade = Upgrade(self._written_classes(header, pickled), self._refusals)
-        self._random = RandomDefaults(upgrade.changes.values(), pickled, self._codec.served)
+        self._random = RandomDefaults(upgrade.changes.values(), pickled, self._codec.served, self._codec.initial.local)
+        self._omits_stored_attribute = not set(header["attributes"]).issubset(self._codec.initial.saved)
         obj = upgrade.load(pickled, unpickle_and_note if check else unpickle, self._codec.served, self._random.choose)
         self._codec.initial.check_shared(obj)
         self._check_renamed_attributes(obj, header["attributes"], pickled)
@@ -94,7 +102,7 @@ class ClassUpgrader:
 
     def writer_loads(self, state: bytes) -> bool:
         _header, _, pickled = state.partition(b"\n")
-        return self._random.writer_loads(pickled)
+        return not self._omits_stored_attribute and self._random.writer_loads(pickled)
 
     def for_entries(self, entries: EntryCodec, store: Store) -> TableUpgrader:
         return TableUpgrader(self._application, entries, store)
@@ -150,9 +158,10 @@ class ClassUpgrader:
         return excused
 
     def _adopt(self, obj: object, found: Mapping[Name, Any], tables: TableNumbers | None, excused: list[type]) -> None:
-        # An object that cannot be saved is still loaded, and the error is left to its first write.
-        with contextlib.closing(Trials(self._codec, tables)) as trials, contextlib.suppress(Exception):
-            self._writes.tolerate_lost_members(obj, found, trials)
+        if self._may_lose_members:
+            # An object that cannot be saved is still loaded, and the error is left to its first write.
+            with contextlib.closing(Trials(self._codec, tables)) as trials, contextlib.suppress(Exception):
+                self._writes.tolerate_lost_members(obj, found, trials)
         if suspects := self._round_trip.suspects(found.values()):
             with contextlib.closing(Trials(self._codec, tables)) as trials:
                 self._round_trip.adopt(obj, suspects, excused, trials)

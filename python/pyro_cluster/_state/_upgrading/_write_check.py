@@ -8,11 +8,18 @@ from typing import Any, NamedTuple
 
 from .._storing._allowlist import is_record_class
 from .._storing._codec import Trials
+from .._storing._graph import attributes
 from .._storing._hooks import UnstableRecord
 from .._storing._pickling import Loaded, Name, Pickle, describe
 from ._application import Application
 from ._classes import examine
-from ._lost_members import explain_lost_members, losing_members
+from ._lost_members import (
+    explain_lost_members,
+    explain_misplaced_members,
+    keyed_containers,
+    losing_members,
+    misplaced_members,
+)
 from ._round_trip import Copier
 
 
@@ -32,8 +39,9 @@ class WriteCheck:
         self._application, self._codec = application, application.codec
         self._round_trip, self._refusals = application.round_trip, application.refusals
         self._by_names: dict[tuple[Name, ...], _Classes] = {}
+        self._examined_attributes: set[str] = set()
         self.examined_size = 0
-        """The size of the object's pickle when the stability of the served class was last examined."""
+        """The size of the object's pickle when the served class was last examined."""
 
     def check_entry(self, saved: Pickle, copy: Loaded, copier: Copier) -> None:
         classes = self._classes(copy.found)
@@ -56,15 +64,25 @@ class WriteCheck:
             return
         if served in classes.migrating:
             self._application.dropped.compare(obj, copy.value)
+
+        # Saving the copy again would slow each write of an object whose __getstate__ only omits a lock.
+        names = set(attributes(obj))
+        has_doubled = len(saved.data) >= 2 * self.examined_size
+        if classes.with_hooks == [served] and names == self._examined_attributes and not has_doubled:
+            return
         self._codec.initial.complete(copy.value, self._codec.initial.saved)
         self._check_records(saved, copy, trials, served)
+        self._examined_attributes = names
 
         # The empty initial object may not show that the served class is unstable. The state must record that, or the
         # class would be refused once its checksum changes. The comparison is too slow for each write.
-        has_doubled = len(saved.data) >= 2 * self.examined_size
-        if served in classes.suspects and has_doubled:
-            self._round_trip.adopt(copy.value, [served], [served], trials)
+        if has_doubled:
+            if served in classes.suspects:
+                self._round_trip.adopt(copy.value, [served], [served], trials)
             self.examined_size = len(saved.data)
+
+    def has_records_as_keys(self, loaded: Loaded) -> bool:
+        return bool(keyed_containers(loaded, self._classes(loaded.found).hashed))
 
     def tolerate_lost_members(self, obj: object, found: Mapping[Name, Any], trials: Trials) -> None:
         """Keep an object writable whose sets lose members already."""
@@ -94,13 +112,23 @@ class WriteCheck:
         suspects = [cls for cls in classes.suspects if cls is not served]
         self._round_trip.check(saved, copy, saved_again, suspects, copier)
         migrating = [cls for cls in classes.migrating if cls is not served]
-        if migrating and saved_again.data != saved.data:
-            self._application.dropped.find_in_saved(saved, copy, migrating)
+        dropped = self._application.dropped
+        may_keep_dropped = any(map(dropped.of, migrating))
+        if migrating and (saved_again.data != saved.data or may_keep_dropped):
+            dropped.find_in_saved(saved, copy, migrating)
         return saved_again
 
     def _losing_members(self, saved: Pickle, copy: Loaded, classes: _Classes) -> set[type]:
         hashed = [cls for cls in classes.hashed if cls not in self._application.losing_members]
-        return losing_members(saved, copy, hashed, bool(classes.migrating)) if hashed else set()
+        keyed = keyed_containers(copy, hashed)
+        if not keyed:
+            return set()
+        losing = losing_members(saved, keyed, hashed, bool(classes.migrating))
+        # Such a container still serves a program that only iterates it, and a __setstate__ may have replaced it.
+        if not losing and not classes.migrating:
+            for cls in misplaced_members(keyed.values(), hashed):
+                self._refusals.warn(explain_misplaced_members(cls))
+        return losing
 
     def _check_members(self, saved: Pickle, copy: Loaded, classes: _Classes) -> None:
         for cls in self._losing_members(saved, copy, classes):
