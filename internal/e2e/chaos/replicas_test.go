@@ -138,7 +138,8 @@ func strikeReplicas(t *testing.T, program string, seed uint64, opts sharedOption
 	}
 	ns := connect(t, w.Addresses())
 	defer ns.Close()
-	clients := workload.New(t, workload.Config{Nodes: w.Addresses(), Seed: seed})
+	// One call may meet the kills of all three replicas in turn, and would by default be blamed for them.
+	clients := workload.New(t, workload.Config{Nodes: w.Addresses(), Seed: seed, MaxCrashes: -1})
 	calls := clients.StartCalls(sharedName, 6)
 	calls.Await(100)
 	calls.Next()
