@@ -134,6 +134,16 @@ def test_cache_that_a_record_of_a_release_drops_outlasts_an_upgrade_of_the_packa
         assert "Account.old is stored" in Deployment(source, mapping, state).notes
 
 
+def test_each_version_may_add_a_cache_that_it_drops():
+    source = PLAIN
+    state = Deployment(source + FORGETS, "table").write(ADD)
+    for cache in "first", "second", "third":
+        source = source.replace(":\n", f":\n    {cache} = None\n", 1) + f"        self.{cache} = None\n"
+        server = Deployment(source + FORGETS, "table", state)
+        assert server.read("shop.accounts[0].value") == 5
+        state = server.write("shop.accounts[1] = Account(6)")
+
+
 def test_marker_as_a_default_is_no_class_change():
     def define():
         class Shop:

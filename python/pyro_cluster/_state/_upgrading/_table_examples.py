@@ -111,15 +111,21 @@ class Examples:
         if is_own_example:
             return None
 
-        # A new field gets its default after __setstate__ has run, so only ``expected`` has lost what that drops.
+        # A new field gets its default after __setstate__ has run, so either may hold an attribute that a load drops.
         # If the earlier version had kept the attribute, ``after`` would not have loaded.
+        self._delete_dropped(value, migrated.suspects)
+        self._delete_dropped(expected, migrated.suspects)
+        return self._refusals.difference(expected, value, libraries, unstable)
+
+    def _delete_dropped(self, value: object, classes: list[type]) -> None:
+        """Delete from the records of some classes the attributes that saving and loading them would lose."""
+        saved = self._entries.pickle(value)
         copies = self._codec.unpickle(saved.data).parts()
         for position, record in saved.parts().values():
-            if type(record) in migrated.suspects:
+            if type(record) in classes:
                 for name in held_values(record).keys() - held_values(copies[position]).keys():
                     with contextlib.suppress(AttributeError):
                         object.__delattr__(record, name)
-        return self._refusals.difference(expected, value, libraries, unstable)
 
     def _may_blame_libraries(self, before: bytes, value: object, migrated: Schema) -> bool:
         """Report whether the objects of libraries in an example may differ. A new migration must not change them."""
