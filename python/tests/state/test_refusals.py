@@ -138,7 +138,7 @@ def test_each_version_may_add_a_cache_that_it_drops():
     source = PLAIN
     state = Deployment(source + FORGETS, "table").write(ADD)
     for cache in "first", "second", "third":
-        source = source.replace(":\n", f":\n    {cache} = None\n", 1) + f"        self.{cache} = None\n"
+        source = source.replace(":\n", f":\n    {cache} = 0\n", 1) + f"        self.{cache} = 0\n"
         server = Deployment(source + FORGETS, "table", state)
         assert server.read("shop.accounts[0].value") == 5
         state = server.write("shop.accounts[1] = Account(6)")
