@@ -28,9 +28,11 @@ class ForwardingSignature(Signature):
         markers: Mapping[str, object],
         is_generator: bool,
         has_decorated_base: bool,
+        named_count: int,
     ) -> None:
         super().__init__(name, parameters, hints, is_decorated=True, markers=markers, is_generator=is_generator)
         self._has_decorated_base = has_decorated_base
+        self._named_count = named_count  # The override names this many leading parameters itself.
         self._needs_first_argument = parameters[0].default is Parameter.empty
         self._has_warned = False
 
@@ -47,28 +49,36 @@ class ForwardingSignature(Signature):
 
     def _call(self, member: Any, args: Sequence[Any], kwargs: Mapping[str, Any], notes: Notes) -> Any:
         arguments = Arguments(self._name, args, kwargs, notes)
+        named = self._parameters.hints(min(len(args), self._named_count), ())
         loaded, errors = [], []
-        for hints in self._pairings(args, kwargs):
+        for forwarded in self._pairings(args, kwargs, len(named)):
             try:
-                loaded.append(arguments.load(hints))
+                loaded.append(arguments.load(named + forwarded))
             except InvalidArgument as error:
                 errors.append(error)
+            if loaded and not self._has_decorated_base:
+                break
         if not loaded:
             raise arguments.refusal(errors[0], _PASS_BY_KEYWORD if args else "")
 
         # Nobody can see what the base's decorator supplies. A wrong guess would change an argument that was right.
-        if len(loaded) > 1 and self._has_decorated_base:
-            args, kwargs = arguments.load([ANY] * len(args) + self._parameters.hints(0, kwargs))
+        if len(loaded) > 1:
+            plain = [ANY] * (len(args) - len(named))
+            args, kwargs = arguments.load(named + plain + self._parameters.hints(0, kwargs))
         else:
             args, kwargs = loaded[0]
         return member(*args, **kwargs)
 
-    def _pairings(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> list[list[Hint]]:
-        """Return the hints of the arguments for each way in which they may reach the base, the likeliest first."""
+    def _pairings(self, args: Sequence[Any], kwargs: Mapping[str, Any], start: int) -> list[list[Hint]]:
+        """Return the hints of the arguments from ``start`` on, for each way to the base, the likeliest first."""
         pairings = self._parameters.pairings(len(args), kwargs)
         first = pairings[0]
-        if further := first.hints[: len(args)].count(ANY):  # They may also stand in front, as a token does.
-            return [first.hints, [ANY] * further + self._parameters.hints(len(args) - further, kwargs)]
+        surplus = first.hints[: len(args)].count(ANY)
+        if surplus:  # Arguments that the base does not take may also stand in front, as a token does.
+            of_base = self._parameters.hints(len(args) - surplus, kwargs)
+            return [first.hints[start:], [ANY] * surplus + of_base[start:]]
+
         # If nothing can have been supplied, another pairing would only let a wrong argument pass.
         may_be_supplied = bool(first.mismatches) or (self._has_decorated_base and self._needs_first_argument)
-        return [each.hints for each in self._parameters.likely(pairings, args)] if may_be_supplied else [first.hints]
+        likely = self._parameters.likely(pairings, args) if may_be_supplied else [first]
+        return [each.hints[start:] for each in likely]

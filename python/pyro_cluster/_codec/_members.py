@@ -114,6 +114,7 @@ def _inherited_signature(cls: type, name: str, own: list[Parameter], own_hints: 
             markers,
             is_generator=_is_generator(getattr(cls, name)) or _is_generator(version),
             has_decorated_base=is_decorated(version),
+            named_count=len(leading),
         )
     return None
 

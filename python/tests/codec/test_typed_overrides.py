@@ -147,3 +147,21 @@ def test_a_decorator_of_the_base_supplies_an_argument(hints):
 
     assert served(Branch)(1.5, 7, "rent") == "[7, 'rent']"
     assert served(Branch)(1.5, 7, 8) == "[7, 8]"
+
+
+@pytest.mark.parametrize("decorate", [lambda method: method, functools.lru_cache])
+def test_a_parameter_that_it_names_keeps_its_hint(decorate):
+    @pc.typed
+    class Till:
+        @decorate
+        def total(self, price: Decimal, currency: str) -> str:
+            return f"{price * 3} {currency}"
+
+    class InEuros(Till):
+        def total(self, price, *args):
+            return super().total(price, "EUR")
+
+    total = served(InEuros)
+    for more in (), ("1", "2"):
+        assert total("2", *more) == "6 EUR"
+        pytest.raises(TypeError, total, "free", *more).match("price")
