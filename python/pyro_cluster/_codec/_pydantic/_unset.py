@@ -60,6 +60,7 @@ class UnsetFields:
         self._attempt = attempt
         self._may_recreate = may_recreate
         self._plans: dict[int, _Plan] = {}  # by the id() of a model's data
+        self._seen_by_other_code: dict[ModelField, bool] = {}  # Each model in a list would ask again.
         self.must_restore = False
         self.unconfirmed = 0
         """The number of omitted values that pydantic was to recreate, and that have not been found equal yet."""
@@ -132,7 +133,9 @@ class UnsetFields:
             return self._may_recreate and (model_may_fill_it or self._attempt.omits_generated)
         if self._attempt.omits_generated or (origin is Origin.DEFAULT and self._attempt.omits_all_defaults):
             return True
-        return field.has_validators and not self._is_seen_by_other_code(field)
+        if field not in self._seen_by_other_code:
+            self._seen_by_other_code[field] = self._is_seen_by_other_code(field)
+        return field.has_validators and not self._seen_by_other_code[field]
 
     def _is_seen_by_other_code(self, field: ModelField) -> bool:
         """Report whether code other than a field's own validators could check its value, or derive one from it."""
