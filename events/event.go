@@ -30,7 +30,8 @@ type Event struct {
 	// the last store overlaps the one before, the next copy stalls on both, and a delivery takes 5
 	// % longer.
 
-	// Topic is the topic that the event was published to, spelled as the publisher did.
+	// Topic is the topic that the event was published to, spelled as the publisher did. A durable
+	// topic is in lower case.
 	Topic string
 	// Time is when the first node received the event, by that node's clock. Events of one call have
 	// the same time.

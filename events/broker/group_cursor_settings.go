@@ -42,6 +42,9 @@ func (cs *cursors) ensure(ctx context.Context, id cursorID, want deliverySetting
 		}
 	}
 	d := want.Delivery
+	if want.again { // a subscriber that only reconnects must not undo the settings of a newer one
+		d.Tries, d.Dead = cmp.Or(old.Tries, d.Tries), cmp.Or(old.Dead, d.Dead)
+	}
 	d.Tries, d.Dead = cmp.Or(d.Tries, old.Tries), cmp.Or(d.Dead, old.Dead)
 	if d.Tries > 0 {
 		if d.Dead, err = cs.prepareDead(ctx, view, id, d.Dead, old.Dead); err != nil {

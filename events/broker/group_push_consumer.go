@@ -170,7 +170,7 @@ func (c *pushConsumer) deliver(ctx context.Context, e *delivery) error {
 	case err := <-result:
 		if c.recordResult(e.Number, err) {
 			c.handled <- e.Number
-		} else if isUnreachable(err) {
+		} else if resultOf(err).failsAllEvents() {
 			return err
 		}
 	}
@@ -189,7 +189,7 @@ func (c *pushConsumer) invoke(ctx context.Context, e *delivery) error {
 	c.stateMu.Lock()
 	defer c.stateMu.Unlock()
 	delete(c.running, e.Number)
-	if !isUnreachable(err) {
+	if !resultOf(err).failsAllEvents() {
 		c.failure.record(nil)
 	}
 	return err
@@ -202,9 +202,9 @@ func (c *pushConsumer) recordResult(number uint64, err error) (handled bool) {
 		c.counters.callbacks.Add(1)
 		c.receive(fsm.Range{First: number, Last: number})
 		c.countAcknowledged(c.id, []fsm.Range{{First: number, Last: number}})
-	case isUnreachable(err):
+	case resultOf(err).failsAllEvents():
 		c.requeue(number)
-	default: // it raised an exception, or the outcome is unknown
+	default: // it raised an exception, could not decode the event, or the outcome is unknown
 		c.log.Warn("events: callback failed", "topic", c.id.topic, "subscription", c.id.name, "event", number, "error", err)
 		c.retry(number, err)
 	}

@@ -205,13 +205,7 @@ func (cs *pushConsumers) start(t *fsm.Topic, x *fsm.Cursor, l consumer, timeout 
 	m.ahead = &readAhead{subscription: x.Created}
 	c := &pushConsumer{member: m, topic: t.Created, consumer: l, timeout: timeout, running: map[uint64]time.Time{},
 		handled: make(chan uint64, maxQueuedAcks), slots: make(chan struct{}, maxOverdue), done: make(chan struct{})}
-	opts := cs.proxy
-	opts.Serializer = l.serializer
-	opts.AwaitOneway = true
-	opts.ConnectTimeout = connectTimeout
-	opts.MaxConns, opts.MaxIdle = 0, 1
-	opts.Dial, opts.Plain = c.fenced(opts.Dial), true
-	c.proxy = core.NewProxy(uri, opts)
+	c.proxy = c.newProxy(uri, cs.proxy, l.serializer)
 	life, abort := context.WithCancel(cs.ctx)
 	ctx, stop := context.WithCancel(life)
 	c.stop, c.abort = stop, abort

@@ -181,6 +181,7 @@ func (c *callbacks) update(sub fsm.Subscriber, first bool) {
 	default:
 		cb.worker.by.Store(new(sub.By))
 		cb.worker.queue.configure(policyOf(sub), sub.Queue)
+		cb.worker.queue.reopen()
 	}
 }
 
@@ -201,16 +202,10 @@ func (c *callbacks) takeOver(cb *callback, moved, first bool) {
 		c.log.Error("events: subscriber in the state", "uri", cb.sub.URI, "error", err)
 		return
 	}
-	opts := c.proxy
-	opts.Serializer = cb.sub.Serializer
-	opts.AwaitOneway = true
-	opts.ConnectTimeout = connectTimeout
-	opts.MaxConns, opts.MaxIdle = 0, 1
 	now := time.Now()
 	w := &worker{host: c.host, uri: uri, queue: newQueue(policyOf(cb.sub), cb.sub.Queue, c.drop), begin: now, modified: cb.sub.Modified}
 	w.by.Store(new(cb.sub.By))
-	opts.Dial, opts.Plain = w.fenced(opts.Dial), true // one connection per call, so that it can be fenced
-	w.proxy = core.NewProxy(uri, opts)
+	w.proxy = w.newProxy(uri, c.proxy, cb.sub.Serializer)
 	switch {
 	case first:
 		w.queue.miss(loss{gap: "its node was restarted"})

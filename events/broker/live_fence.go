@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
 const (
@@ -26,8 +27,19 @@ type fence struct {
 	inflight atomic.Int32              // running calls; while there is one, writes need the lease
 }
 
-// call calls a callback through a proxy that dials with fenced. The lease must last until the
-// request is written.
+// newProxy returns the proxy for a callback. Each of its connections carries one call at a time, and
+// each call gets an answer, so that the fence can tell where a request begins.
+func (f *fence) newProxy(uri python.URI, opts core.ProxyOptions, serializer string) *core.Proxy {
+	opts.Serializer = serializer
+	opts.Plain, opts.AwaitOneway = true, true
+	opts.ConnectTimeout = connectTimeout
+	opts.MaxConns, opts.MaxIdle = 0, 1
+	opts.Dial = f.fenced(opts.Dial)
+	return core.NewProxy(uri, opts)
+}
+
+// call calls a callback through a proxy from newProxy. The lease must last until the
+// request has begun.
 func (f *fence) call(ctx context.Context, callback *core.Proxy, method string, args ...any) error {
 	f.inflight.Add(1)
 	defer f.inflight.Add(-1)
@@ -58,13 +70,14 @@ func (f *fence) fenced(dial func(context.Context, string, string) (net.Conn, err
 		if err != nil {
 			return nil, err
 		}
-		return &fencedConn{conn, f}, nil
+		return &fencedConn{Conn: conn, fence: f}, nil
 	}
 }
 
 type fencedConn struct {
 	net.Conn
-	fence *fence
+	fence     *fence
+	isSending atomic.Bool // a message has begun, and its answer has not
 }
 
 // SyscallConn lets the proxy check whether the peer has closed the connection.
@@ -78,10 +91,19 @@ func (c *fencedConn) SyscallConn() (syscall.RawConn, error) {
 var errFenced = errors.New("events: the node may not be the callback's any more")
 
 // Write checks the lease as late as possible. Only a pause between the check and the system call
-// goes unnoticed.
+// goes unnoticed. A message that has begun may end, since on a slow link a large one outlasts any lease.
 func (c *fencedConn) Write(b []byte) (int, error) {
-	if c.fence.inflight.Load() > 0 && !c.fence.leased() {
+	if c.fence.inflight.Load() == 0 {
+		return c.Conn.Write(b)
+	}
+	if !c.isSending.Load() && !c.fence.leased() {
 		return 0, errFenced
 	}
+	c.isSending.Store(true)
 	return c.Conn.Write(b)
+}
+
+func (c *fencedConn) Read(b []byte) (int, error) {
+	c.isSending.Store(false)
+	return c.Conn.Read(b)
 }

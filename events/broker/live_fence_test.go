@@ -20,7 +20,7 @@ func TestFencedConn(t *testing.T) {
 		l := newListener(t, network)
 		b := New(Options{})
 		w := &worker{host: b.host, uri: l.uri}
-		w.proxy = core.NewProxy(l.uri, core.ProxyOptions{Dial: w.fenced(network.Dial), Plain: true})
+		w.proxy = w.newProxy(l.uri, core.ProxyOptions{Dial: network.Dial}, "")
 		t.Cleanup(func() { w.proxy.Close() })
 		call := func(n int64) error {
 			return w.proxy.Call(t.Context(), "event", nil, map[string]any{"msg": n, "subject": "t", "time": 1.5})

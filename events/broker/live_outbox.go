@@ -43,9 +43,13 @@ func newOutbox() outbox { return outbox{wake: make(chan struct{}, 1)} }
 
 // put adds events for the node's streams, or for one callback if target is not empty. Consecutive
 // calls with the same run share one outboundRun. It reports whether there was room.
-func (o *outbox) put(e *routed, target string) bool {
+func (o *outbox) put(e *routed, target string, publisherWaits bool) bool {
 	if n := len(o.runs); n == 0 || o.runs[n-1].event != e {
-		if !o.open || o.events+e.count > maxPeerEvents || o.bytes+e.bytes() > maxPeerBytes {
+		fits := o.events+e.count <= maxPeerEvents && o.bytes+e.bytes() <= maxPeerBytes
+		if publisherWaits {
+			fits = o.bytes+e.bytes() <= maxBlockedBytes
+		}
+		if !o.open || !fits {
 			o.lost += uint64(e.count)
 			return false
 		}

@@ -83,7 +83,7 @@ func (p *peer) isFull() bool { return false }
 
 // send queues events for the node's streams, or for one of its callbacks.
 func (p *peer) send(e *routed, target string, blocks bool) wait {
-	if !p.outbox.put(e, target) || !blocks {
+	if !p.outbox.put(e, target, blocks) || !blocks {
 		return nil
 	}
 	number := p.queued

@@ -16,6 +16,10 @@ const maxQueueBytes = 16 << 20
 // capacity. Publishers wait only after their events are queued, and one call has up to this many.
 const blockHeadroom = protocol.MaxPublishEvents
 
+// maxBlockedBytes replaces the limits of a queue or an outbox for events whose publishers will wait.
+// Each of them adds the events of one call to a queue that is already full.
+const maxBlockedBytes = 4 * maxQueueBytes
+
 // loss is a gap at one position in a subscriber's events.
 type loss struct {
 	lost uint64
@@ -49,9 +53,11 @@ type queue struct {
 	bytes       int              // their size
 	after       loss             // what was lost after the last event
 	room        notify.Broadcast // woken when there is room again
+	fullSince   time.Time        // when publishers began to wait for room; zero if none does
 	unreachable bool             // publishers do not wait for an unreachable subscriber
 	ended       bool
 	endedBy     string // why it ended; empty if the subscriber should fail over
+	final       bool   // it was not only its policy that has ended it
 }
 
 func newQueue(policy protocol.Policy, capacity int, dropped func(dropReason, int)) *queue {
@@ -73,7 +79,7 @@ func (q *queue) put(e *routed) (room <-chan struct{}) {
 	if q.ended {
 		return nil
 	}
-	if q.fitsLocked(e) {
+	if q.fitsLocked(e) || q.blocksInsteadLocked(e) {
 		q.appendLocked(e)
 		return q.roomLocked()
 	}
@@ -122,6 +128,15 @@ func (q *queue) putAndWait(e *routed) wait {
 // fitsLocked reports whether there is room for all events of a run.
 func (q *queue) fitsLocked(e *routed) bool {
 	return q.count+e.count <= q.limitLocked() && q.bytes+e.bytes() <= maxQueueBytes
+}
+
+// blocksInsteadLocked reports whether the queue takes a run that does not fit, because it can make
+// the publisher wait. That ends once a publisher has waited in vain.
+func (q *queue) blocksInsteadLocked(e *routed) bool {
+	isFromLog := e.revision > 0
+	publisherWaits := q.policy == protocol.Block && !q.unreachable && !isFromLog
+	hasWaitedInVain := !q.fullSince.IsZero() && time.Since(q.fullSince) >= protocol.BlockTimeout
+	return publisherWaits && !hasWaitedInVain && q.bytes+e.bytes() <= maxBlockedBytes
 }
 
 // limitLocked returns the number of events that the queue accepts.
@@ -260,6 +275,7 @@ func (q *queue) take(into []*routed, maxEvents, maxBytes int) taken {
 		q.signal()
 	}
 	if !q.fullLocked() {
+		q.fullSince = time.Time{}
 		q.room.Wake()
 	}
 	return t
@@ -292,7 +308,19 @@ func (q *queue) waiting() int {
 func (q *queue) end(reason string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	q.final = true
 	q.endLocked(reason)
+}
+
+// reopen takes back an end by the policy Disconnect, and reports whether the queue is open.
+func (q *queue) reopen() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.ended && !q.final {
+		q.after.gap = q.endedBy // an ended queue does not count what it misses
+		q.ended, q.endedBy = false, ""
+	}
+	return !q.ended
 }
 
 func (q *queue) endLocked(reason string) {
@@ -309,6 +337,7 @@ func (q *queue) discard(reason dropReason) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.loseAllLocked(reason)
+	q.final = true
 	q.endLocked("")
 }
 
@@ -345,7 +374,11 @@ func (q *queue) isFull() bool {
 // has room, or its policy is not Block.
 func (q *queue) roomLocked() <-chan struct{} {
 	if q.policy != protocol.Block || !q.fullLocked() {
+		q.fullSince = time.Time{}
 		return nil
+	}
+	if q.fullSince.IsZero() {
+		q.fullSince = time.Now()
 	}
 	return q.room.Channel()
 }

@@ -67,10 +67,14 @@ func (w *worker) run() {
 				return
 			}
 		case t.ended:
-			if t.reason != "" { // the policy Disconnect has ended the queue
-				w.end(t.reason)
+			isDisconnected := t.reason != "" // by the policy of that name
+			if !isDisconnected || w.end(t.reason) {
+				return
 			}
-			return
+			// The subscription is still listed, so it must get its events.
+			if !w.queue.reopen() {
+				return
+			}
 		default:
 			w.queue.wait(w.ctx, heartbeat)
 		}
@@ -132,9 +136,9 @@ func (w *worker) deliver(e *routed, missed loss) bool {
 		err := w.call(w.ctx, w.proxy, "event", event)
 		hangs.Stop()
 		if !errors.Is(err, errFenced) {
-			w.queue.setUnreachable(isUnreachable(err))
+			w.queue.setUnreachable(resultOf(err).failsAllEvents())
 		}
-		again, delivered := w.classify(err)
+		again, delivered := w.record(err)
 		if !again {
 			return delivered
 		}
@@ -144,35 +148,26 @@ func (w *worker) deliver(e *routed, missed loss) bool {
 	}
 }
 
-// isUnreachable reports whether a call failed because of the callback as a whole, and not because of
-// the event: its program or its object is gone, or has no such method.
-func isUnreachable(err error) bool {
-	if _, local := errors.AsType[*core.LocalError](err); local {
-		return errors.Is(err, python.AttributeError)
-	}
-	return core.OutcomeOf(err) == core.CallNotExecuted && !errors.Is(err, python.SerializeError)
-}
-
-// classify counts the outcome of a call, and reports whether to retry and whether the event was
+// record counts the outcome of a call, and reports whether to retry and whether the event was
 // delivered.
-func (w *worker) classify(err error) (again, delivered bool) {
-	switch core.OutcomeOf(err) {
-	case core.CallOK:
-		w.failingSince = time.Time{}
-		w.counters.callbacks.Add(1)
-		return false, true
-	case core.CallException: // the callback got the event, so it counts as delivered
-		w.failingSince = time.Time{}
-		w.counters.callbacks.Add(1)
+func (w *worker) record(err error) (again, delivered bool) {
+	switch resultOf(err) {
+	case callbackRaised: // the callback got the event, so it counts as delivered
 		w.log.Warn("events: callback raised an exception", "uri", w.uri.String(), "error", err)
+		fallthrough
+	case callbackReturned:
+		w.failingSince = time.Time{}
+		w.counters.callbacks.Add(1)
 		return false, true
-	case core.CallUnknown:
+	case eventUnreadable:
+		w.log.Warn("events: dropped an event that the callback cannot decode", "uri", w.uri.String(), "error", err)
+		w.failingSince = time.Time{}
 		w.drop(dropFailed, 1)
-		w.giveUp(err)
 		return false, false
-	}
-	if local, ok := errors.AsType[*core.LocalError](err); ok { // it has no such method, or the message cannot be sent to it
-		w.log.Warn("events: callback cannot be called", "uri", w.uri.String(), "error", local)
+	case callbackLacksMethod:
+		w.log.Warn("events: callback cannot be called", "uri", w.uri.String(), "error", err)
+		fallthrough
+	case callbackLost:
 		w.drop(dropFailed, 1)
 		w.giveUp(err)
 		return false, false
@@ -224,15 +219,19 @@ func (w *worker) giveUp(cause error) bool {
 	return w.end("callback fails: " + cause.Error())
 }
 
-// end ends the subscription, unless its program has subscribed again.
+// end ends the subscription, unless its program has subscribed again. It reports whether it did.
 func (w *worker) end(reason string) bool {
-	w.log.Warn("events: subscription ended", "uri", w.uri.String(), "reason", reason)
 	ctx, cancel := context.WithTimeout(w.ctx, viewTimeout)
 	defer cancel()
-	_, err := w.cluster.Apply(ctx, fsm.Command{Kind: fsm.KindUnsubscribe, Name: w.uri.String(), IfModified: w.modified,
+	r, err := w.cluster.Apply(ctx, fsm.Command{Kind: fsm.KindUnsubscribe, Name: w.uri.String(), IfModified: w.modified,
 		Actor: w.self, Reason: reason})
 	if err != nil {
 		w.log.Warn("events: end a subscription", "uri", w.uri.String(), "error", err)
+		return false
 	}
-	return err == nil
+	if r.Count == 0 {
+		return false
+	}
+	w.log.Warn("events: subscription ended", "uri", w.uri.String(), "reason", reason)
+	return true
 }

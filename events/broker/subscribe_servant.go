@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
@@ -45,8 +46,10 @@ func (b *Broker) callSubscribe(ctx context.Context, args []any, parse func(strin
 	}
 	if old, ok := b.cluster.LocalView().Subscriber(sub.URI); ok {
 		sub.Owner = old.Owner // prefer the present owner
-		if len(old.Patterns)+len(sub.Patterns) > maxPatterns {
-			return nil, python.ValueError.New("subscriber %s has %d patterns: want at most %d", sub.URI, len(old.Patterns)+len(sub.Patterns), maxPatterns)
+		all := slices.Concat(old.Patterns, sub.Patterns)
+		slices.Sort(all)
+		if distinct := len(slices.Compact(all)); distinct > maxPatterns {
+			return nil, python.ValueError.New("subscriber %s has %d patterns: want at most %d", sub.URI, distinct, maxPatterns)
 		}
 	}
 	sub.Owner = b.callbacks.ownerFor(sub.Owner)
