@@ -14,6 +14,11 @@ func (t topicTxn) do(c *Command) (r Result) {
 	switch c.Kind {
 	case KindPutTopic:
 		t.putTopic(c)
+	case KindAddTopic:
+		if _, exists := t.topics.get(c.Name); !exists {
+			t.putTopic(c)
+			r.Count = 1
+		}
 	case KindRemoveTopics:
 		r.Count = t.removeTopics(c.Names)
 	case KindAppend, KindAppendDelayed:

@@ -255,7 +255,7 @@ func codeFields(c coder, cmd *Command) {
 	case KindTransactTopics:
 		codeHeader(c, cmd, 1)
 		codeList(c, &cmd.Steps, 2+headerFields, codeTopicStep)
-	case KindPutTopic:
+	case KindPutTopic, KindAddTopic:
 		codeHeader(c, cmd, 5)
 		c.str(&cmd.Name)
 		codeLimits(c, &cmd.Limits)

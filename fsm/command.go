@@ -177,19 +177,25 @@ const (
 	// and resets their delivery attempts.  Counts them.
 	KindRequeue Kind = 50
 
-	lastKind = KindRequeue
+	// KindAddTopic is a KindPutTopic that leaves an existing topic as it is.  Counts the new topic.  It
+	// needs format 9.
+	KindAddTopic Kind = 51
+
+	lastKind = KindAddTopic
 )
 
 // Format is the highest format of the log and of the state that this program knows.  A cluster
 // starts at format 0, and raises it (KindSetFormat) once all nodes know a higher one.  So during a
 // rolling upgrade an older node never meets data that it cannot read.
 //
-// Format 9 has no new command.  It allows a new kind of record in the logs of replicated objects.
+// Format 9 also allows a new kind of record in the logs of replicated objects.
 const Format = 9
 
 // Format returns the format that a state must have to take commands of this kind.
 func (k Kind) Format() uint8 {
 	switch {
+	case k >= KindAddTopic:
+		return 9
 	case k >= KindAppendDelayed:
 		return jobsFormat
 	case k >= KindTransactTopics:

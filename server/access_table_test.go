@@ -193,6 +193,7 @@ func methodAccess(server python.URI) map[string]map[string]accessRow {
 			"topic_status":        needs("subscribe", "y"),
 
 			"create_topic": needs("register", "x"),
+			"ensure_topic": needs("register", "x"),
 			"remove_topic": needs("remove", "x"),
 			"purge_topic":  needs("remove", "x", 1),
 		},

@@ -141,6 +141,7 @@ func TestACL(t *testing.T) {
 		needs          string
 	}{
 		{events.ObjectID, "create_topic", call("create_topic", "Open.d"), "register:open.d"},
+		{events.ObjectID, "ensure_topic", call("ensure_topic", "Open.d"), "register:open.d"},
 		{events.ObjectID, "append_events", call("append_events", "open.d", 0, data), "publish:open.d"},
 		{events.ObjectID, "store_events", call("store_events", "open.d", 0, data, []byte{1}), "publish:open.d"},
 		{events.ObjectID, "topic_status", call("topic_status", "open.d"), "subscribe:open.d"},

@@ -76,7 +76,8 @@ func (b bus) add(ctx context.Context, action string, arg any) (string, error) {
 	if err := b.auth.Check(ctx, registerAction, name); err != nil {
 		return name, err
 	}
-	return name, b.create(ctx, name, fsm.Limits{Age: busKeep}, BusID)
+	_, err = b.createIfMissing(ctx, name, fsm.Limits{Age: busKeep}, BusID)
+	return name, err
 }
 
 func (b bus) callAdd(ctx context.Context, args []any) (any, error) {

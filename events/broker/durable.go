@@ -81,6 +81,15 @@ func (d *durable) fullNode(r fsm.Result) string {
 
 // jobsView is a linearizable read for a call that needs log format 8.
 func (d *durable) jobsView(ctx context.Context) (*fsm.View, error) {
+	view, err := d.settledView(ctx)
+	if err == nil && !view.SchedulesJobs() {
+		return nil, protocol.JobsRefusal()
+	}
+	return view, err
+}
+
+// settledView is a linearizable read that gives a new cluster the time to raise its log format.
+func (d *durable) settledView(ctx context.Context) (*fsm.View, error) {
 	if !d.isRunning() {
 		return nil, errNotRunning()
 	}
@@ -89,12 +98,9 @@ func (d *durable) jobsView(ctx context.Context) (*fsm.View, error) {
 		if err != nil {
 			return nil, unavailable(err)
 		}
-		if view.SchedulesJobs() {
-			return view, nil
-		}
 		isNewCluster := view.Format() == 0 && waited < formatWindow
 		if !isNewCluster || !deadline.Sleep(ctx, formatPoll) {
-			return nil, protocol.JobsRefusal()
+			return view, nil
 		}
 	}
 }
@@ -107,12 +113,36 @@ func unavailable(err error) error {
 	return python.ConnectionClosedError.New("event server: this node cannot answer now: %v", err)
 }
 
-// create creates or updates a topic. When it returns, every reachable node knows that the topic is
-// durable, so none treats its events as live ones.
+// create creates or updates a topic.
 func (d *durable) create(ctx context.Context, topic string, limits fsm.Limits, settings string) error {
 	if _, err := d.apply(ctx, fsm.Command{Kind: fsm.KindPutTopic, Name: topic, Limits: limits, Settings: settings}); err != nil {
 		return err
 	}
+	return d.announce(ctx, topic)
+}
+
+// createIfMissing creates a topic on its first use, and reports whether it was missing.
+func (d *durable) createIfMissing(ctx context.Context, topic string, limits fsm.Limits, settings string) (bool, error) {
+	view, err := d.settledView(ctx)
+	if err != nil {
+		return false, err
+	}
+	if _, exists := view.Topic(topic); exists {
+		return false, d.announce(ctx, topic)
+	}
+	if view.Format() < fsm.KindAddTopic.Format() {
+		return true, d.create(ctx, topic, limits, settings)
+	}
+	r, err := d.apply(ctx, fsm.Command{Kind: fsm.KindAddTopic, Name: topic, Limits: limits, Settings: settings})
+	if err != nil {
+		return false, err
+	}
+	return r.Count > 0, d.announce(ctx, topic)
+}
+
+// announce returns when every reachable node knows that a topic is durable, so that none treats its
+// events as live ones.
+func (d *durable) announce(ctx context.Context, topic string) error {
 	if _, err := d.cluster.View(ctx); err != nil { // this node may lag behind the leader
 		return unavailable(err)
 	}

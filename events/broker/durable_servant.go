@@ -24,6 +24,7 @@ func (d *durable) methods() []expose.Method {
 	return []expose.Method{
 		{Name: "create_topic", Params: []expose.Param{topic, zero("keep", 0.0), zero("max_bytes", int64(0)), zero("max_events", int64(0)), zero("settings", "")},
 			Contract: expose.Idempotent, Func: d.callCreate},
+		{Name: "ensure_topic", Params: []expose.Param{topic}, Contract: expose.Idempotent, Func: d.callEnsure},
 		{Name: "remove_topic", Params: []expose.Param{topic}, Contract: expose.Idempotent, Func: d.callRemove},
 		{Name: "purge_topic", Params: []expose.Param{topic, {Name: "before"}}, Contract: expose.Idempotent, Func: d.callPurge},
 		{Name: "topic_status", Params: []expose.Param{topic}, Contract: expose.ReadOnly, Func: d.callStatus},
@@ -58,6 +59,14 @@ func (d *durable) callCreate(ctx context.Context, args []any) (any, error) {
 		return nil, err
 	}
 	return nil, d.create(ctx, topic, limits, settings)
+}
+
+func (d *durable) callEnsure(ctx context.Context, args []any) (any, error) {
+	topic, err := d.auth.topicFor(ctx, registerAction, args[0])
+	if err != nil {
+		return nil, err
+	}
+	return d.createIfMissing(ctx, topic, fsm.Limits{}, "")
 }
 
 func (d *durable) callRemove(ctx context.Context, args []any) (any, error) {

@@ -184,7 +184,8 @@ func (cs *cursors) prepareDead(ctx context.Context, view *fsm.View, id cursorID,
 	if err := cs.permitDead(ctx, id, name, exists || name == permitted); err != nil || exists {
 		return name, err
 	}
-	return name, cs.create(ctx, name, fsm.Limits{}, "")
+	_, err := cs.createIfMissing(ctx, name, fsm.Limits{}, "")
+	return name, err
 }
 
 // permitDead checks that the caller may use dead as a dead-letter topic. The subscription's default
