@@ -512,21 +512,30 @@ func (n *Node) Close() error {
 // stops the node at once.
 func (n *Node) Shutdown(ctx context.Context) error {
 	n.leaving.Store(true)
-	if t, err := n.leadership.term(); err == nil {
-		ctx, cancel := context.WithTimeout(ctx, 4*n.opts.timing.election)
-		switch err := t.transfer(ctx, ""); {
-		case err == nil:
-			// The next leader takes no writes before its first entry is committed.  This node has
-			// the whole log, so it helps with that.  It stops whether or not that works.
-			helping, cancel := context.WithTimeout(ctx, n.opts.timing.election/4)
-			_ = n.reads.catchUp(helping)
-			cancel()
-		case !errors.Is(err, errAlone):
-			n.opts.Logger.Warn("cluster: leadership transfer failed", "err", err)
-		}
-		cancel()
-	}
+	n.StepDown(ctx)
 	return n.Close()
+}
+
+// StepDown is the first half of [Node.Shutdown]: a leader tries for a few election timeouts to hand
+// over to another voter, and logs a failure.  Unlike [Node.TransferLeadership], it never deposes
+// another node, and does not wait for a quorum.
+func (n *Node) StepDown(ctx context.Context) {
+	t, err := n.leadership.term()
+	if err != nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, 4*n.opts.timing.election)
+	defer cancel()
+	switch err := t.transfer(ctx, ""); {
+	case err == nil:
+		// The next leader takes no writes before its first entry is committed.  This node has
+		// the whole log, so it helps with that.  It goes on whether or not that works.
+		helping, cancel := context.WithTimeout(ctx, n.opts.timing.election/4)
+		defer cancel()
+		_ = n.reads.catchUp(helping)
+	case !errors.Is(err, errAlone):
+		n.opts.Logger.Warn("cluster: leadership transfer failed", "err", err)
+	}
 }
 
 // Apply implements nameserver.Store.  It runs a command at most once, wherever the leader is and even

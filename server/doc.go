@@ -17,7 +17,7 @@
 // answers liveness probes while it replays a long log, and clients that arrive before there is a
 // leader are told to try another node.
 //
-// A graceful shutdown goes in reverse: the node reports that it is not ready, redirects subscribers
-// and waiting calls, drains the calls in progress for up to 20 s, and transfers leadership within
-// another 5 s.  These steps take at most 25 s together.
+// In a graceful shutdown the node first reports that it is not ready.  A leader then finishes the calls
+// of replicated objects, and transfers leadership.  Then the node redirects subscribers and waiting
+// calls, and drains the calls in progress for up to 20 s.  These steps take at most 25 s together.
 package server

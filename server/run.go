@@ -4,25 +4,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"sync"
-	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster"
-	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/wait/deadline"
-	"github.com/pyro-cluster/pyro-cluster/naming"
 	"github.com/pyro-cluster/pyro-cluster/naming/nameserver"
-)
-
-// The steps of a shutdown have limits of their own, and share stopTimeout.  That leaves a margin to the
-// 30 s after which service managers kill a process.
-const (
-	stopTimeout     = 25 * time.Second       // limit for the whole shutdown
-	drainTimeout    = 20 * time.Second       // limit for the calls that the node has accepted, as in pc.serve
-	transferReserve = 2 * time.Second        // the part of stopTimeout that is reserved for the leadership transfer
-	redirectGrace   = 500 * time.Millisecond // time for clients to connect after a lookup has sent them here
-	handOverTimeout = 5 * time.Second        // limit for the leadership transfer
 )
 
 // Run serves until ctx ends, then shuts down gracefully and returns nil.  It also returns nil after
@@ -157,92 +142,4 @@ func (n *Node) clusterOptions() cluster.Options {
 		opts.Advertise = advertised(n.cfg.RaftAdvertise, n.uri.Host, n.cfg.RaftPort)
 	}
 	return opts
-}
-
-// shutdown stops the services in the reverse order of their start.  Close skips it, or cuts it short.
-func (n *Node) shutdown(group *services) error {
-	if n.aborted.Err() != nil {
-		n.daemon.Close()
-		if g := n.gateway.Load(); g != nil {
-			g.Shutdown(n.aborted) // the error only says that calls were cut off
-		}
-		group.cancel(nil)
-		return nil
-	}
-	stopEnds := time.Now().Add(stopTimeout)
-	stopping, cancelStop := context.WithDeadline(n.aborted, stopEnds)
-	defer cancelStop()
-	draining, stop := context.WithTimeout(stopping, drainTimeout)
-	defer stop()
-	n.drain(draining)
-	// A leader also runs the calls that other nodes have accepted for replicated objects. They have a time
-	// limit of their own, since one may have begun at the end of the drain.
-	finishing, cancelFinish := context.WithDeadline(stopping, stopEnds.Add(-transferReserve))
-	defer cancelFinish()
-	if resume, err := n.conductor.HandOver(finishing); err == nil {
-		defer resume()
-	} else if n.aborted.Err() == nil {
-		n.log.Warn("calls of replicated objects are still running; the next leader may run them again")
-	}
-	// The prober writes to the store, so it stops before Raft.
-	group.cancel(nil)
-
-	// Transferring leadership spares the cluster an election timeout.
-	ctx, cancel := context.WithTimeout(stopping, handOverTimeout)
-	defer cancel()
-	if err := n.raft.Load().Shutdown(ctx); err != nil && n.aborted.Err() == nil {
-		return fmt.Errorf("stop raft: %w", err)
-	}
-	return nil
-}
-
-// drain moves the clients to other nodes while the registry still works.
-func (n *Node) drain(ctx context.Context) {
-	var graceEnds time.Time
-	if n.redirectLookups(ctx) {
-		// Clients that were sent here just before would get an error if nobody listened.
-		graceEnds = time.Now().Add(redirectGrace)
-	}
-	n.events.Drain(ctx)
-	if !graceEnds.IsZero() {
-		deadline.Sleep(n.aborted, time.Until(graceEnds))
-	}
-
-	// Calls that wait for a lock return, and are retried at other nodes.
-	n.names.Drain()
-	n.conductor.Drain()
-
-	// Calls in progress get their replies.  Later ones are told that they were not executed.
-	// The gateway stops at the same time, or it would accept calls for which no time is left.
-	var byHTTP sync.WaitGroup
-	if g := n.gateway.Load(); g != nil {
-		byHTTP.Go(func() {
-			if err := g.Shutdown(ctx); err != nil {
-				n.log.Warn("calls by HTTP were cut off", "requests", g.RequestsCutOff(), "error", err)
-			}
-		})
-	}
-	if err := n.daemon.Shutdown(ctx); err != nil {
-		n.log.Warn("calls were cut off", "error", err)
-	}
-	byHTTP.Wait()
-	n.names.Flush()
-}
-
-// redirectLookups makes lookups of routed names return another node.  It reports false if no names
-// are routed, or no other node is ready.
-func (n *Node) redirectLookups(ctx context.Context) bool {
-	if len(n.cfg.Route) == 0 {
-		return false
-	}
-	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
-	defer cancel()
-	raft := n.raft.Load()
-	for _, other := range raft.Health(ctx) {
-		if uri, err := python.ParseURI("PYRO:" + naming.ObjectID + "@" + other.PyroAddress); err == nil && other.Ready && other.ID != raft.ID() {
-			n.names.Redirect(uri)
-			return true
-		}
-	}
-	return false
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/jobview"
 	"github.com/pyro-cluster/pyro-cluster/internal/outcomes"
+	"github.com/pyro-cluster/pyro-cluster/internal/wait/deadline"
 )
 
 // ObjectID, "Pyro.EventService", is the id under which a daemon registers [Broker.Servant].
@@ -112,15 +113,19 @@ func (b *Broker) Message(ctx context.Context, from string, body []byte) ([]byte,
 }
 
 // Drain prepares a graceful shutdown. Streams deliver their queued events and then fail over, and
-// other nodes take over the callbacks. Drain returns when the callbacks are handed over, or ctx
-// ends.
+// other nodes take over the callbacks. Consumer groups get no more jobs from this node. Drain
+// returns when the callbacks are handed over and the running durable ones have returned, or ctx ends.
 func (b *Broker) Drain(ctx context.Context) {
 	if !b.isRunning() {
 		return
 	}
 	b.cursors.draining.Store(true)
+	b.cursors.stepDown()
 	b.streams.drain()
 	b.callbacks.drain(ctx)
+	for b.cursors.pushing.Load() > 0 && ctx.Err() == nil {
+		deadline.Sleep(ctx, drainPoll)
+	}
 }
 
 // Stats returns the current counters and gauges.

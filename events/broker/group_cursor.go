@@ -40,7 +40,8 @@ const (
 type cursors struct {
 	*durable
 	problems atomic.Pointer[[]Problem] // result of the latest health check; nil on a follower
-	draining atomic.Bool               // the node is closing its connections
+	draining atomic.Bool               // the node is closing its connections, and acts as a follower
+	pushing  atomic.Int64              // the push consumers that have not ended
 
 	countJobs func(outcomes.Subject, outcomes.Update) // see [Options].CountJobs; may be nil
 
@@ -209,7 +210,7 @@ func (cs *cursors) leads() bool {
 }
 
 func (cs *cursors) leadsLocked() bool {
-	if !cs.isRunning() || !cs.cluster.IsLeader() {
+	if !cs.isRunning() || !cs.cluster.IsLeader() || cs.draining.Load() {
 		return false
 	}
 	if cs.leadership == nil {
@@ -374,7 +375,7 @@ func (c *cursor) tryTake(ctx context.Context, v *fsm.View, m *member, most int) 
 	gone := m.gone || m.awaited || m.needsTokenLocked(v)
 	c.mu.Unlock()
 	switch {
-	case gone || !c.cluster.IsLeader():
+	case gone || !c.cluster.IsLeader() || c.draining.Load():
 		return nil, again, errNotLeader
 	case !known:
 		return nil, again, protocol.Refusal(c.id.topic, fsm.Result{Code: fsm.UnknownCursor})

@@ -1,8 +1,12 @@
 package broker
 
 import (
+	"context"
+	"maps"
+	"slices"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
@@ -77,4 +81,29 @@ func (h *pendingSet) reclaim(number uint64, to *member, now time.Time) bool {
 		h.deliveries[place].free(now)
 	}
 	return h.claim(number, to, now, now.Add(to.ackWait)) != nil
+}
+
+// callbackReservation is how long the next leader keeps the event of a call that a former one still
+// waits for.  A node that stops waits as long.
+const callbackReservation = 20 * time.Second
+
+// reserveRunning marks the events of the running calls, after this node has ceased to lead.  The next
+// leader loads the marks during its reclaimGrace.  Callbacks get no marks before, since nobody would
+// acknowledge their events after a crash.
+func (c *pushConsumer) reserveRunning(ctx context.Context) {
+	if !c.cluster.LocalView().SchedulesJobs() {
+		return
+	}
+	c.stateMu.Lock()
+	offsets := slices.Collect(maps.Keys(c.running))
+	c.stateMu.Unlock()
+
+	var marks []fsm.Failure
+	c.cursor.mu.Lock()
+	for x := range c.pending.heldBy(c.member, protocol.RangesOf(offsets)...) {
+		marks = append(marks, fsm.Failure{Number: x.number, Attempts: x.attempt(), Running: true, Delay: callbackReservation})
+	}
+	c.cursor.mu.Unlock()
+	// If this fails, the events are redelivered as after a crash.
+	_ = c.commitFailures(ctx, c.id, c.ahead.subscription, marks)
 }

@@ -211,7 +211,17 @@ func (cs *pushConsumers) start(t *fsm.Topic, x *fsm.Cursor, l consumer, timeout 
 	c.stop, c.abort = stop, abort
 	cs.all[pushConsumerID{x.Created, l.uri}] = c
 	begin := cs.begin
+	cs.pushing.Add(1)
 	cs.wg.Go(func() {
+		select {
+		case <-c.deposed:
+			stop()
+			c.reserveRunning(life)
+		case <-life.Done():
+		}
+	})
+	cs.wg.Go(func() {
+		defer cs.pushing.Add(-1)
 		defer abort()
 		defer c.proxy.Close()
 		defer c.Close()

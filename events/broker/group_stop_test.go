@@ -1,0 +1,48 @@
+package broker
+
+import (
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestStoppingLeaderFinishesDurableCallback(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := NewFakeCluster(t, "a", "b")
+		a, l := c.Node("a"), newListener(t, c.Net)
+		l.hold = make(chan struct{})
+		a.MustCall("create_topic", "t")
+		a.MustCall("subscribe_durable", "t", "g", l.proxy())
+		a.MustCall("publish", "t", "slow")
+		time.Sleep(5 * time.Second)
+
+		time.AfterFunc(15*time.Second, func() { close(l.hold) })
+		c.Lead("b")
+		a.Broker.Drain(t.Context())
+		l.await(t, "slow")
+		a.Stop()
+		time.Sleep(time.Minute)
+		c.Node("b").MustCall("publish", "t", "next")
+		l.await(t, "slow", "next")
+	})
+}
+
+// The workers cannot extend their jobs at a node whose port is closed, so a poll must not get those.
+func TestDrainEndsPolls(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		a := NewFakeCluster(t, "a").Node("a")
+		a.MustCall("create_topic", "t")
+		opened, err := a.callRemotely("open_subscription", []any{"t", "g", map[string]any{"ack_wait": 30, "from": 0, "tries": 0}, []byte{}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		m := a.Broker.cursors.member(opened.(map[string]any)["key"].(string))
+		time.AfterFunc(time.Second, func() { a.Broker.Drain(t.Context()) })
+		if _, err := m.take(t.Context(), m, 1, maxReadWait); !errors.Is(err, errNotLeader) {
+			t.Errorf("the poll has ended with %v, want it sent to another node", err)
+		}
+	})
+}
