@@ -25,6 +25,9 @@ func (f *forwarder) refusal(ctx context.Context) error {
 	}
 	leader := f.watch.current().ID
 	if leader != "" && leader != f.self && f.members.raft.State() == raft.Follower {
+		if caller, _ := notrun.CallerOf(ctx); caller.NeedsLog {
+			return f.stallRefusal(ctx)
+		}
 		return nil
 	}
 	if err := f.stallRefusal(ctx); err != nil {

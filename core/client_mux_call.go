@@ -162,6 +162,9 @@ func (m *muxConn) exchange(ctx context.Context, r *request) (*slot, error) {
 	if !m.mayUse(r) {
 		return nil, errRetired
 	}
+	if r.meta != nil && r.meta.Progress != nil {
+		r.meta.Progress.Follow(&m.in.Pieces)
+	}
 	s, leads, err := m.send(ctx, r)
 	if s == nil {
 		return nil, err

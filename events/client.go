@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/singleflight"
+
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
@@ -74,6 +76,8 @@ type Client struct {
 	shared    sharedProxies          // connections of the durable subscriptions
 	cluster   atomic.Pointer[string] // the cluster id that SameCluster expects; nil until it is known
 	created   sync.Map               // maps a topic's name to the uint64 incarnation that SameTopics expects
+	stranded  atomic.Bool            // all nodes that the client reaches are cut off, so it makes do with them
+	searches  singleflight.Group     // see avoidCutOff
 
 	ctx    context.Context // ends with the client
 	cancel context.CancelCauseFunc

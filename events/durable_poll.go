@@ -11,6 +11,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callmeta"
 	"github.com/pyro-cluster/pyro-cluster/internal/protocol/varint"
 	"github.com/pyro-cluster/pyro-cluster/internal/wait/backoff"
 )
@@ -79,8 +80,28 @@ func (s *DurableSubscription) follow(conn *leaderConn, wait *backoff.Backoff) er
 			return nil
 		}
 		wait.Reset()
+		s.rescueLate(conn, &p, answer)
 		s.add(p, answer)
 	}
+}
+
+// rescueLate asks the leader for the first event of a reply that has expired on its way. Otherwise an
+// event that needs longer than AckWait on a slow link would be dropped and fetched for ever.
+func (s *DurableSubscription) rescueLate(conn *leaderConn, p *pollRequest, answer *pollReply) {
+	now := time.Now()
+	if len(answer.events) == 0 || answer.events[0].Attempt == 0 || !s.hasExpired(p.sent, now) {
+		return
+	}
+	first := &answer.events[0]
+	retained, _, _ := conn.extend(s.ctx, protocol.Hold{Offset: first.Number, Attempt: first.Attempt, Left: s.opts.AckWait + s.extendPeriod()})
+	if len(retained) > 0 {
+		p.sent, answer.events = now, answer.events[:1]
+	}
+}
+
+// hasExpired reports whether the leader may have given away the events that it renewed at that time.
+func (s *DurableSubscription) hasExpired(renewed, now time.Time) bool {
+	return now.Sub(renewed) >= s.opts.AckWait+s.extendPeriod()
 }
 
 // nextPoll waits until the program wants events, or a report on the held events is due.
@@ -137,7 +158,7 @@ func (s *DurableSubscription) isTooSlowLocked(conn *leaderConn, now time.Time) b
 // dropExpiredLocked gives up the prefetched events if the leader may have given them to another
 // subscriber, as when this process was frozen or cut off.
 func (s *DurableSubscription) dropExpiredLocked(now time.Time) {
-	if len(s.buffer) > 0 && now.Sub(s.renewed) >= s.opts.AckWait+s.extendPeriod() {
+	if len(s.buffer) > 0 && s.hasExpired(s.renewed, now) {
 		s.dropBufferLocked()
 	}
 }
@@ -161,7 +182,7 @@ func (s *DurableSubscription) pollWait() time.Duration {
 // poll sends a request. The reply is nil if the node is not the leader.
 func (s *DurableSubscription) poll(conn *leaderConn, p pollRequest) (*pollReply, error) {
 	wait := s.pollWait()
-	ctx, cancel := context.WithTimeout(s.ctx, wait+readTimeout)
+	ctx, cancel := callmeta.WithSilenceLimit(s.ctx, wait+readTimeout)
 	defer cancel()
 	call := core.NewInvocation("next_events")
 	defer call.Free()

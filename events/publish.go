@@ -14,6 +14,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/errcode"
 	"github.com/pyro-cluster/pyro-cluster/internal/wait/notify"
 )
 
@@ -337,7 +338,7 @@ func (c *Client) publish(nodes *failover.Proxy, b *outgoingBatch) error {
 	var results []protocol.AppendResult
 	var events []byte
 	began := time.Now()
-	err := nodes.Do(c.ctx, "publish_events", expose.Plain, func(ctx context.Context, _ python.URI, node failover.Conn) error {
+	submit := func(ctx context.Context, node failover.Conn) error {
 		events = p.begin(b)
 		if len(events) == 0 {
 			return nil // all publishers gave up
@@ -350,7 +351,13 @@ func (c *Client) publish(nodes *failover.Proxy, b *outgoingBatch) error {
 		if core.OutcomeOf(err) == core.CallNotExecuted {
 			p.refuse(b, markOverloaded(err))
 		}
+		if proxy, ok := node.(*core.Proxy); ok && errcode.Of(err) == errcode.CutOff {
+			proxy.Release() // a load balancer may lead the next connection to another node
+		}
 		return err
+	}
+	err := nodes.Do(c.ctx, "publish_events", expose.Plain, func(ctx context.Context, _ python.URI, node failover.Conn) error {
+		return c.avoidCutOff(ctx, func(ctx context.Context) error { return submit(ctx, node) })
 	})
 	b.record(results)
 	unsure := slices.ContainsFunc(results, func(k protocol.AppendResult) bool { return k.Unsure })

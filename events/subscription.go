@@ -14,6 +14,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callmeta"
 )
 
 const (
@@ -123,7 +124,10 @@ func (s *Subscription) open(ctx context.Context, left python.URI, anew bool) (co
 	// A retry is safe: a stream whose id never reached the client expires at the node.
 	attempt := func(ctx context.Context, node python.URI, _ failover.Conn) error {
 		c := &streamConn{node: node, proxy: core.NewProxy(node, s.c.opts.Proxy)}
-		if err := notExecutedIfClosing(c.proxy.Call(ctx, "open_stream", &c.id, s.options)); err != nil {
+		err := s.c.avoidCutOff(ctx, func(ctx context.Context) error {
+			return notExecutedIfClosing(c.proxy.Call(ctx, "open_stream", &c.id, s.options))
+		})
+		if err != nil {
 			c.proxy.Close()
 			return err
 		}
@@ -189,7 +193,11 @@ func address(uri python.URI) string {
 // if the subscription must end.
 func (s *Subscription) follow(conn *streamConn) (reason, end error) {
 	for {
-		b, err := s.readBatch(conn)
+		var b protocol.Batch
+		err := s.c.avoidCutOff(s.ctx, func(ctx context.Context) (err error) {
+			b, err = conn.readBatch(ctx)
+			return err
+		})
 		if errors.Is(err, python.PermissionError) {
 			conn.id = "" // the node has ended it
 			return nil, &EndedError{err.Error(), err}
@@ -216,8 +224,8 @@ func (s *Subscription) follow(conn *streamConn) (reason, end error) {
 }
 
 // readBatch makes one long poll. The error does not name the node.
-func (s *Subscription) readBatch(conn *streamConn) (protocol.Batch, error) {
-	ctx, cancel := context.WithTimeout(s.ctx, attemptTimeout)
+func (conn *streamConn) readBatch(ctx context.Context) (protocol.Batch, error) {
+	ctx, cancel := callmeta.WithSilenceLimit(ctx, attemptTimeout)
 	defer cancel()
 	call := core.NewInvocation("read_stream")
 	defer call.Free()

@@ -209,6 +209,13 @@ func (n *FakeNode) View(context.Context) (*fsm.View, error) {
 	return n.c.State.View(), nil
 }
 
+func (n *FakeNode) Refusal(context.Context) error {
+	if n.isSilent() {
+		return errSilent
+	}
+	return nil
+}
+
 func (n *FakeNode) LeaseView(ctx context.Context) (*fsm.View, error) { return n.View(ctx) }
 
 func (n *FakeNode) Apply(_ context.Context, cmd fsm.Command) (fsm.Result, error) {

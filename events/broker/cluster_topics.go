@@ -74,7 +74,7 @@ func (c *clusterChanges) publish(change fsm.Change, sequence uint64) {
 		c.log.Error("events: change of the cluster", "topic", topic, "error", err)
 		return
 	}
-	e := newRouted(protocol.Event{Topic: topic, Time: time.Unix(0, change.Time), Publisher: clusterPublisher, Sequence: sequence, Serializer: s.ID(), Payload: payload})
+	e := newRouted(protocol.Event{Topic: topic, Time: time.Unix(0, change.Time), Publisher: clusterPublisher(c.cluster.LocalView()), Sequence: sequence, Serializer: s.ID(), Payload: payload})
 	e.revision = change.Revision
 	c.routeLocked(e, nil)
 }
@@ -127,9 +127,5 @@ func describe(c fsm.Change) (topic string, message python.Dict) {
 	}
 	return "", nil
 }
-
-// clusterPublisher is the publisher of the cluster's own events. Their sequence numbers derive from
-// the revision, with room for changesPerRevision in each.
-var clusterPublisher = protocol.PublisherID{'c', 'l', 'u', 's', 't', 'e', 'r'}
 
 const changesPerRevision = 1 << 16

@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"encoding/binary"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -24,6 +23,7 @@ type feed struct {
 type appendedRange struct {
 	topic                   string
 	created, last, revision uint64
+	publisher               protocol.PublisherID
 }
 
 func newFeed(r *router) *feed { return &feed{router: r, queue: make(chan appendedRange, 1024)} }
@@ -45,11 +45,12 @@ func (f *feed) add(changes []fsm.Change) {
 		switch c.Kind {
 		case fsm.ChangeRestored:
 		case fsm.ChangeTopic:
-			t, _ := f.cluster.LocalView().Topic(c.Name)                      // the view includes this log entry, and no later one
+			view := f.cluster.LocalView() // it includes this log entry, and no later one
+			t, _ := view.Topic(c.Name)
 			if t.Settings == protocol.ObjectLog || topic.IsCluster(c.Name) { // internal logs have no live subscribers
 				continue
 			}
-			g = appendedRange{c.Name, t.Created, t.Last, c.Revision}
+			g = appendedRange{c.Name, t.Created, t.Last, c.Revision, topicPublisher(view, t.Created)}
 		default:
 			continue
 		}
@@ -175,19 +176,11 @@ func (f *feed) route(g appendedRange, events []fsm.Event) {
 			f.missTopicLocked(g.topic, loss{lost: 1})
 			continue
 		}
-		e := protocol.Event{Topic: g.topic, Time: time.Unix(0, stored.Time), Publisher: topicPublisher(g.created), Sequence: stored.Number, Serializer: stored.Data[0], Payload: stored.Data[1:]}
+		e := protocol.Event{Topic: g.topic, Time: time.Unix(0, stored.Time), Publisher: g.publisher, Sequence: stored.Number, Serializer: stored.Data[0], Payload: stored.Data[1:]}
 		if !run.takes(&e) {
 			end()
 		}
 		run.add(e)
 	}
 	end()
-}
-
-// topicPublisher returns the publisher id for the events of a durable topic. Created distinguishes
-// topics of the same name.
-func topicPublisher(created uint64) protocol.PublisherID {
-	id := protocol.PublisherID{'t', 'o', 'p', 'i', 'c'}
-	binary.BigEndian.PutUint64(id[8:], created)
-	return id
 }

@@ -2,7 +2,6 @@ package broker
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"slices"
 
@@ -122,11 +121,6 @@ func parseNumbered(args *expose.Decoder) (n numberedEvents, err error) {
 	return n, nil
 }
 
-// isReserved reports whether id is one of the publisher ids that all nodes share.
-func isReserved(id protocol.PublisherID) bool {
-	return id == clusterPublisher || id == topicPublisher(binary.BigEndian.Uint64(id[8:]))
-}
-
 // splitDurable calls the function splitDurable, and gives each command an idempotency key, so that
 // it is applied once.
 func (n *numberedEvents) splitDurable(v *fsm.View, denied []protocol.AppendResult) (commands []fsm.Command, others []part) {
@@ -144,6 +138,9 @@ func (n *numberedEvents) splitDurable(v *fsm.View, denied []protocol.AppendResul
 func (b *Broker) callPublishEvents(ctx context.Context, args *expose.Decoder, result *expose.Encoder) error {
 	n, err := parseNumbered(args)
 	if err != nil {
+		return err
+	}
+	if err := b.refuseIfCutOff(ctx); err != nil {
 		return err
 	}
 	if !b.isRunning() {

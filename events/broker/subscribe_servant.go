@@ -152,6 +152,9 @@ func (b *Broker) callOpenStream(ctx context.Context, args []any) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := b.refuseIfCutOff(ctx); err != nil {
+		return nil, err
+	}
 	return b.streams.open(ctx, patterns, policy, queue)
 }
 
@@ -174,6 +177,9 @@ func (b *Broker) callReadStream(ctx context.Context, args *expose.Decoder, resul
 	if !b.isRunning() {
 		return errNotRunning()
 	}
+	if err := b.refuseIfCutOff(ctx); err != nil {
+		return err
+	}
 	seconds = min(max(seconds, 0), maxReadWait.Seconds())
 	batch, err := b.streams.read(ctx, id, time.Duration(seconds*float64(time.Second)))
 	if err != nil {
@@ -183,10 +189,15 @@ func (b *Broker) callReadStream(ctx context.Context, args *expose.Decoder, resul
 	return nil
 }
 
-func (b *Broker) callCloseStream(_ context.Context, args []any) (any, error) {
+// callCloseStream does nothing for an unknown stream, so clients also use it to ask whether a node is
+// cut off.
+func (b *Broker) callCloseStream(ctx context.Context, args []any) (any, error) {
 	id, ok := args[0].(string)
 	if !ok {
 		return nil, python.TypeError.New("want the stream's id")
+	}
+	if err := b.refuseIfCutOff(ctx); err != nil {
+		return nil, err
 	}
 	b.streams.close(id)
 	return nil, nil

@@ -33,6 +33,8 @@ type Calls interface {
 type ReplyReader struct {
 	// Heard is incremented whenever bytes arrive.  Any goroutine may read it.
 	Heard atomic.Uint64
+	// Pieces is like Heard, but counts only bytes that complete no reply, so answers to PING do not count.
+	Pieces atomic.Uint64
 
 	conn  *Conn
 	calls Calls
@@ -65,6 +67,9 @@ func (r *ReplyReader) Step(poll bool) (n int, err error) {
 	}
 	if err == nil {
 		r.Heard.Add(1)
+		if n == 0 {
+			r.Pieces.Add(1)
+		}
 	}
 	return n, err
 }

@@ -18,6 +18,7 @@ type Meta struct {
 	WantsPushback     bool               // see [WithPushback]
 	StableID          callid.ID          // see [WithStableID]; sent only to servers that announce support
 	Reply             *map[string][]byte // destination of the reply's annotations; may be nil
+	Progress          *Progress          // see [WithSilenceLimit]; may be nil
 }
 
 // ContextKey is the context key of a *[Meta].

@@ -32,6 +32,7 @@ const (
 	KeyExpired        Code = "idempotency_key_expired"
 	Overloaded        Code = "overloaded"
 	TooManyCrashes    Code = "too_many_crashes"
+	CutOff            Code = "cut_off"
 )
 
 var exceptions = map[Code]struct {
@@ -49,6 +50,7 @@ var exceptions = map[Code]struct {
 	KeyExpired:        {python.PyroError, "the idempotency key of the call has expired: "},
 	Overloaded:        {"builtins.TimeoutError", "the object is overloaded: "},
 	TooManyCrashes:    {python.ConnectionClosedError, "the router has given the call up: "},
+	CutOff:            {python.PyroError, "the node is cut off: "},
 }
 
 // ErrKeyExpired answers a retry whose reply is no longer cached.  It is not a CommunicationError,

@@ -25,6 +25,7 @@ var pinned = []struct {
 	{"upgrade_required", "NamingError", "a node of the cluster runs an earlier version, which does not know this: "},
 	{"idempotency_key_expired", "PyroError", "the idempotency key of the call has expired: "},
 	{"overloaded", "TimeoutError", "the object is overloaded: "},
+	{"cut_off", "PyroError", "the node is cut off: "},
 	{"too_many_crashes", "ConnectionClosedError", "the router has given the call up: "},
 	{"access_denied", "", "access denied"},
 	{"tls_required", "", "this server requires TLS (SSL)"},

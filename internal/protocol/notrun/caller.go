@@ -8,6 +8,9 @@ import (
 // FailoverAnnotation in CONNECT declares that the client retries a refused call, at another server or later.
 const FailoverAnnotation = "PCFO"
 
+// CutOffAnnotation in a call that needs no quorum asks a node to refuse it all the same if it is cut off.
+const CutOffAnnotation = "PCCO"
+
 // WithFailover returns a copy of the annotations of a handshake that has [FailoverAnnotation].
 func WithFailover(annotations map[string][]byte) map[string][]byte {
 	declared := map[string][]byte{FailoverAnnotation: {}}
@@ -23,6 +26,8 @@ type Caller struct {
 	// FailsOver is set if the client has sent [FailoverAnnotation].  Other clients may give up after
 	// a refusal.
 	FailsOver bool
+	// NeedsLog is set if the call would miss what this node has not applied, instead of waiting for it.
+	NeedsLog bool
 }
 
 // CallerKey is the key for which the context of a served call returns its [Caller].

@@ -80,6 +80,8 @@ class Connection:
         """The time until which a backlog of one-way calls can explain a late reply."""
         self.drain_notice_at = -math.inf
         """When the server last said that it is stopping, and still works on the request."""
+        self.piece_at = -math.inf
+        """When the latest piece of a reply has arrived that came in several."""
         self.was_broken_before = False
         """Whether the connection has failed at the first bytes of a request."""
         self._sequence = 0
@@ -226,6 +228,7 @@ class Connection:
             while missing > 0:
                 chunks.append(await self.stream.receive(deadline))
                 missing -= len(chunks[-1])
+                self.piece_at = time.monotonic()
             received = b"".join(chunks)
         chunks.clear()
         message.complete(received)

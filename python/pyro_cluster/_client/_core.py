@@ -22,6 +22,7 @@ from .._settings._zone import check_zone
 from ._backoff import Backoffs
 from ._call import Call, Method
 from ._calling import make_call
+from ._cut_off import CutOffNodes
 from ._direct_group import URIGroup
 from ._group import Group
 from ._member import Dialer
@@ -87,6 +88,7 @@ class Client:
         self._backoffs = Backoffs(runtime)
         self._zone = zone
         self.nodes = Nodes(runtime, config.nodes, lambda serializer: self._dialer(serializer, self._node_handshake))
+        self.cut_off = CutOffNodes(runtime, self.nodes)
         self._directory = Directory(self._members)
         # Maps a group's name to the locations that its members had when the list of nodes was last fetched.
         self._checked: dict[str, set[str]] = {}
@@ -122,13 +124,14 @@ class Client:
         attempt: float | None = None,
         serializer: str | None = None,
         repeat: bool = True,
+        annotations: dict[str, bytes] | None = None,
     ) -> Any:
         """Like :meth:`read`, with an idempotency key: the change happens once, however many nodes get it.
 
         Pass ``repeat=False`` for a method that ignores keys. Its call goes to another node only if it did not run.
         """
         contract = Contract.NUMBERED if repeat else Contract.PLAIN
-        return await self._ask(contract, obj, method, args, timeout, wait, attempt, serializer)
+        return await self._ask(contract, obj, method, args, timeout, wait, attempt, serializer, annotations)
 
     def _node_handshake(self, uri: URI) -> object:
         return self.config.secret() or _PYRO_HANDSHAKE

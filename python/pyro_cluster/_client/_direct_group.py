@@ -41,6 +41,14 @@ class NodeGroup(DirectGroup):
     def suspect_list(self) -> None:
         self._on_failure()
 
+    def prefer(self, node: Endpoint) -> None:
+        """Send the next calls to a node that has just answered."""
+        for member in self.members:
+            if member.endpoint == node:
+                member.close_idle()  # Behind a load balancer, the old connections may lead to another node.
+                member.readmit()
+                self.policy.preferred = member.location
+
 
 class URIGroup(DirectGroup):
     """The servers behind the host name of a PYRO URI."""

@@ -28,20 +28,31 @@ class Link:
         self._member = member
         self._connection = connection
 
-    async def call(self, method: str, *args: object, timeout: float, give_up: GiveUp | None = None) -> Any:
-        """Return the result, or raise the method's exception. NotExecuted and OutcomeUnknown close the link."""
+    async def call(
+        self,
+        method: str,
+        *args: object,
+        timeout: float,
+        give_up: GiveUp | None = None,
+        annotations: dict[str, bytes] | None = None,
+    ) -> Any:
+        """Return the result, or raise the method's exception. NotExecuted and OutcomeUnknown close the link.
+
+        The timeout measures silence: it starts again with each piece of the reply.
+        """
         notice_fork()
         connection, uri = self._connection, self._member.uri
         if not connection.stream.is_quiet():
             self.close()
             raise NotExecuted(f"{method} did not run: the connection to {uri} is closed")
         call = Call(Method.of(method, args, Contract.PLAIN), args, {}, timeout)
+        call.annotations.update(annotations or {})
         deadline = time.monotonic() + timeout
         route = Route(call.method, connection, self._member.object_id, Contract.PLAIN)
         request = route.request(call, connection, deadline)
         try:
             await connection.stream.send(request, deadline)
-            reply = await self._receive(deadline, give_up)
+            reply = await self._receive(deadline, timeout, give_up)
         except BaseException as error:
             self.close()
             if isinstance(error, TRANSPORT_ERRORS):
@@ -60,14 +71,17 @@ class Link:
         finally:
             del value  # Its traceback has this frame, and that cycle would keep the caller's locals.
 
-    async def _receive(self, deadline: float, give_up: GiveUp | None) -> Message:
-        while give_up is not None and (limit := time.monotonic() + PROBE_AFTER) < deadline:
+    async def _receive(self, deadline: float, timeout: float, give_up: GiveUp | None) -> Message:
+        while True:
+            limit = deadline if give_up is None else min(deadline, time.monotonic() + PROBE_AFTER)
             try:
                 return await self._connection.receive(limit)
             except TimeoutError as error:
-                if not is_deadline(error) or await give_up():
+                deadline = max(deadline, self._connection.piece_at + timeout)
+                if not is_deadline(error) or limit == deadline:
                     raise
-        return await self._connection.receive(deadline)
+                if give_up is not None and await give_up():
+                    raise
 
     def close(self) -> None:
         """Close the connection. A call in flight fails."""

@@ -101,6 +101,10 @@ class Nodes:
         preferred = [node for node in hopeful if node in configured]
         return random.SystemRandom().choice(preferred or hopeful or untried)
 
+    def known(self) -> list[Endpoint]:
+        configured, learned = self._endpoints()
+        return configured + learned
+
     def was_silent(self, node: Endpoint) -> bool:
         return node in self._silent
 

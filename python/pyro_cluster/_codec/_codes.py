@@ -18,6 +18,7 @@ class Code(str, enum.Enum):
     KEY_EXPIRED = "idempotency_key_expired"
     OVERLOADED = "overloaded"
     TOO_MANY_CRASHES = "too_many_crashes"
+    CUT_OFF = "cut_off"
     ACCESS_DENIED = "access_denied"
     TLS_REQUIRED = "tls_required"
 

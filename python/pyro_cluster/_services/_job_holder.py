@@ -346,6 +346,14 @@ class JobHolder(Subscriber[V]):
         if answer is not None:
             await self._buffer(answer, asked)
 
+    async def _rescue_late(self, job: Job) -> None:
+        """Ask for a job that has expired on its way. On a slow link it would be dropped and fetched for ever."""
+        sent = time.monotonic()
+        retained = await self._call("extend_events", self._key, holds([job.hold(self._ack_wait)]))
+        if retained and job.offset in offsets_in(retained):
+            job.extended = sent
+            self._not_begun.add(job.offset)  # The extension counts as its receipt.
+
     async def _buffer(self, answer: Reader, asked: float) -> None:
         """Add the event of a reply to the buffer, if it has one."""
         lost = suspect = attempt = 0
@@ -360,6 +368,9 @@ class JobHolder(Subscriber[V]):
             return
         record = read_record(answer)
         offset = record.offset
+        job = Job(offset, attempt, extended=asked, group=self._token)
+        if attempt and self._has_expired(job):
+            await self._rescue_late(job)
         if suspect:  # the event may have crashed its last worker, so this attempt counts in advance
             if attempt:  # Nodes of earlier releases cannot withdraw a receipt.
                 self._not_begun.add(offset)
@@ -370,7 +381,7 @@ class JobHolder(Subscriber[V]):
         self._buffered_until = time.monotonic() + (self._ack_wait if costs_attempt else _KEEP_BUFFERED)
         if (earlier := self._jobs.get(offset)) is not None:
             self._lose(earlier)
-        job = self._jobs[offset] = Job(offset, attempt, extended=asked, group=self._token)
+        self._jobs[offset] = job
         self._claimer.start()
         self.items.append(
             self._kind(

@@ -12,8 +12,10 @@ from typing import Any, TypeVar
 
 import Pyro5
 from Pyro5 import serializers
+from Pyro5.errors import PyroError
 
 from .._client._core import Client
+from .._client._cut_off import is_cut_off
 from .._client._slots import Slots
 from .._codec import _serpent, _values
 from .._codec._event_wire import EVENT_SERVICE, SERIALIZER, Refusal, sized, uvarint
@@ -77,9 +79,14 @@ async def _in_slot(slots: Slots, topic: str, deadline: float, send: Callable[[],
 
 
 async def create_on_first_use(client: Client, topic: str, timeout: float | None = None) -> None:
-    """Create a topic that a node has just reported as unknown."""
-    await create_topic(client, topic, None, None, None, timeout)
-    log.warning("created the durable topic %r, which keeps all events: create_topic sets its retention", topic)
+    """Create a topic that a node has just reported as unknown, unless another program was faster."""
+    try:
+        is_new = await client.write("ensure_topic", topic, obj=EVENT_SERVICE, timeout=timeout, attempt=3)
+    except AttributeError:  # nodes before release 0.8
+        await create_topic(client, topic, None, None, None, timeout)
+        is_new = True
+    if is_new:
+        log.warning("created the durable topic %r, which keeps all events: create_topic sets its retention", topic)
 
 
 async def create_topic(
@@ -92,6 +99,7 @@ async def create_topic(
 ) -> None:
     if retention is not None:
         check_seconds("retention", retention)
+        retention = float(retention)
     limits = (retention, max_bytes, max_events)
     if any(limit is not None and not limit > 0 for limit in limits):
         raise ValueError("retention, max_bytes and max_events must be positive, or None for no limit")
@@ -195,19 +203,35 @@ class Publisher:
                 raise no_room from None
             raise
 
+    async def _send(self, deadline: float, *args: object) -> Any:
+        """Send an event to one node, and if possible to one that is not cut off."""
+        client = self._client
+        while True:
+            try:
+                return await client.write(
+                    "publish_events",
+                    *args,
+                    obj=EVENT_SERVICE,
+                    timeout=time_left(deadline),
+                    attempt=min(_ATTEMPT_TIMEOUT, client.timeout * _ATTEMPT_SHARE),
+                    serializer=SERIALIZER,
+                    repeat=False,
+                    annotations=client.cut_off.annotations(),
+                )
+            except PyroError as error:
+                if not is_cut_off(error):
+                    raise
+                left = deadline - time.monotonic()
+                if left <= 0:
+                    raise NotExecuted(f"the event was not published: {error}") from error
+            if node := await client.cut_off.alternative(left / 2):
+                client.nodes.service(EVENT_SERVICE, SERIALIZER).prefer(node)
+
     async def _submit(self, deadline: float, *args: object) -> None:
         """Send an event once. If its fate is unknown, have any node make sure that a durable topic has it."""
         client = self._client
         try:
-            results = await client.write(
-                "publish_events",
-                *args,
-                obj=EVENT_SERVICE,
-                timeout=time_left(deadline),
-                attempt=min(_ATTEMPT_TIMEOUT, client.timeout * _ATTEMPT_SHARE),
-                serializer=SERIALIZER,
-                repeat=False,
-            )
+            results = await self._send(deadline, *args)
             if any(result["unsure"] for result in results or ()):
                 raise OutcomeUnknown("the cluster has no quorum")
         except OutcomeUnknown as error:

@@ -10,11 +10,14 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar, cast
 
 from Pyro5 import serializers
+from Pyro5.errors import PyroError
 
 from .._client._core import Client
+from .._client._cut_off import is_cut_off
 from .._codec import _values
 from .._codec._event_wire import DeadLetter, Reader
 from .._codec._hints import Hint
+from .._errors import NotExecuted
 from .._io._runtime import check_seconds, run
 from ._job import Job, check_retry_delay
 from ._stream import Source
@@ -414,7 +417,7 @@ def consumer(
         raise ValueError(f"max_attempts must be at least 1, got {max_attempts!r}")
     if backoff is not None:
         check_retry_delay("backoff", backoff)
-    options = {"from": offset, "ack_wait": ack_wait or 30, "tries": max_attempts or 0}
+    options = {"from": offset, "ack_wait": float(ack_wait or 30), "tries": max_attempts or 0}
     return Durable(client, _typed(kind, hint), topic, group, options, 1.0 if backoff is None else float(backoff))
 
 
@@ -428,8 +431,21 @@ class Live(Subscriber[V]):
         # The highest sequence number of each publisher, to drop the events that another node delivers again.
         self._newest: dict[bytes, int] = {}
 
+    async def _call_unless_cut_off(self, method: str, *args: object, wait: float = 0.0) -> Any:
+        """Call the node, or leave it with NotExecuted if it is cut off and another one is not."""
+        cut_off = self.client.cut_off
+        try:
+            return await self._call(method, *args, wait=wait, annotations=cut_off.annotations())
+        except PyroError as error:
+            if not is_cut_off(error):
+                raise
+            if await cut_off.alternative():
+                self._disconnect()
+                raise NotExecuted(str(error)) from error
+        return await self._call(method, *args, wait=wait)
+
     async def _join(self) -> str | None:
-        self._key = await self._call("open_stream", {"topics": self._topics})
+        self._key = await self._call_unless_cut_off("open_stream", {"topics": self._topics})
         return None
 
     async def _leave(self) -> None:
@@ -439,7 +455,7 @@ class Live(Subscriber[V]):
         if self._connection is None:
             self._lost = -1
             await self._connect(timeout)
-        batch = Reader(await self._call("read_stream", self._key, wait, wait=wait))
+        batch = Reader(await self._call_unless_cut_off("read_stream", self._key, wait, wait=wait))
         _version, ended, lost, gap = batch.fixed(1), batch.fixed(1), batch.uvarint(), batch.text()
         self._lost = -1 if self._lost < 0 or (gap and not ended and not lost) else self._lost + lost
         while batch:

@@ -11,6 +11,7 @@ from typing import Any, TypeVar
 from Pyro5.errors import CommunicationError
 
 from .._client._core import Client
+from .._client._cut_off import is_cut_off
 from .._client._link import GiveUp, Link
 from .._client._member import CONNECT_TIMEOUT
 from .._codec._event_wire import EVENT_SERVICE, SERIALIZER
@@ -119,15 +120,25 @@ class Subscriber(Source[V]):
         if connection is not None:
             connection.close()
 
-    async def _call(self, method: str, *args: object, wait: float = 0.0, give_up: GiveUp | None = None) -> Any:
-        """Call the node. Any failure, Ctrl-C included, ends the connection."""
+    async def _call(
+        self,
+        method: str,
+        *args: object,
+        wait: float = 0.0,
+        give_up: GiveUp | None = None,
+        annotations: dict[str, bytes] | None = None,
+    ) -> Any:
+        """Call the node. Any failure, Ctrl-C included, ends the connection, except a refusal that was asked for."""
         connection = self._connection
         if connection is None:
             raise NotExecuted("the connection was closed")
         try:
-            return await connection.call(method, *args, timeout=wait + REPLY_TIMEOUT, give_up=give_up)
-        except BaseException:
-            self._disconnect()
+            return await connection.call(
+                method, *args, timeout=wait + REPLY_TIMEOUT, give_up=give_up, annotations=annotations
+            )
+        except BaseException as error:
+            if not is_cut_off(error):
+                self._disconnect()
             raise
 
     async def close(self) -> None:
