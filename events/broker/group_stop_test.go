@@ -21,7 +21,9 @@ func TestStoppingLeaderFinishesDurableCallback(t *testing.T) {
 		time.AfterFunc(15*time.Second, func() { close(l.hold) })
 		c.Lead("b")
 		a.Broker.Drain(t.Context())
-		l.await(t, "slow")
+		if got := l.heard(); len(got) != 1 {
+			t.Fatalf("after the drain the callback has heard %v, want its job once", got)
+		}
 		a.Stop()
 		time.Sleep(time.Minute)
 		c.Node("b").MustCall("publish", "t", "next")
