@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"net"
+	"strconv"
 	"sync"
 
 	"github.com/hashicorp/raft"
@@ -107,14 +108,26 @@ func (m *members) server(id string) (raft.Server, bool) {
 }
 
 // maybePromoted reports whether a candidate may have become a voter in an entry that this node does
-// not have yet.  Its log is longer then, and this node has no leader to send that entry.
-func (m *members) maybePromoted(candidate raft.ServerID, last uint64) bool {
+// not have yet.  Its log is longer then, and this node has no leader to send that entry.  This node
+// may have missed the candidate's addition too.  The comment of package raftext argues the safety.
+func (m *members) maybePromoted(candidate raft.ServerID, lastIndex, lastTerm uint64) bool {
 	if !m.runs() {
 		return false // raft is about to run, and the candidate asks again
 	}
 	s, known := m.server(string(candidate))
+	isVoter := known && s.Suffrage == raft.Voter
 	_, leader := m.raft.LeaderWithID()
-	return known && s.Suffrage != raft.Voter && leader == "" && last > m.raft.LastIndex()
+	// A removed leader may have a longer log too, but that ends in an older term.
+	isAhead := lastIndex > m.raft.LastIndex() && lastTerm >= m.lastTerm()
+	return !isVoter && leader == "" && isAhead
+}
+
+// lastTerm returns the term of this node's last entry, which raft exposes only in its statistics.
+func (m *members) lastTerm() uint64 {
+	stats := m.raft.Stats()
+	inLog, _ := strconv.ParseUint(stats["last_log_term"], 10, 64)
+	inSnapshot, _ := strconv.ParseUint(stats["last_snapshot_term"], 10, 64)
+	return max(inLog, inSnapshot)
 }
 
 // addressOf returns a node's address in the configuration, or "".

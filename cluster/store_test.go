@@ -624,7 +624,7 @@ func newFollower(t *testing.T, change ...func(*Options)) *follower {
 	transport := raftext.New(t.Context(), raftext.Config{
 		Stream: deafStream{make(chan struct{})}, Stable: d.Log, Writes: &d.Log.Background, Logger: raftext.NewLogger(o.Logger, nil),
 		RequestTimeout: time.Hour, Snapshot: d.Snapshots.EndEntry, Covers: d.Snapshots.Covers, Durable: func(string, uint64) {},
-		MaybePromoted: func(raft.ServerID, uint64) bool { return false },
+		MaybePromoted: func(raft.ServerID, uint64, uint64) bool { return false },
 	})
 	f := &follower{
 		t: t, machine: newMachine(func(err error) { t.Error(err) }, func(*fsm.View) {}),

@@ -43,65 +43,99 @@
 //  10. Leader lease.  Raft votes whenever the log permits.  A node that has granted a [LeaderLease]
 //     neither votes nor asks for votes until it expires.  To delay a vote is always safe.
 //     TestLeaderLease, TestLeaseHistory.
+//  11. Repeated votes.  Raft grants a term's vote again to the address that it has stored, without a
+//     look at the candidate's id or log.  We repeat only a vote that this process has given to that id;
+//     see "Elections" below.  TestOneVoteForTwoNodesAtOneAddress, TestTornVoteElectsNobody.
 //
 // # Availability
 //
-//  11. Previous entry.  Raft looks for it in the log alone, so a follower whose snapshot covers it
+//  12. Previous entry.  Raft looks for it in the log alone, so a follower whose snapshot covers it
 //     rejects the request and gets the snapshot again, for ever.  fitAppend drops the entries that the
 //     snapshot has; they are committed, so they match.  TestPreviousEntryIsInSnapshot.
-//  12. Votes for a new voter.  Raft refuses a candidate that is no voter in its own configuration, so
-//     the loss of a leader that has just promoted a node can block all elections.  [Transport.Serve]
-//     has raft judge such a candidate by its log alone (thesis, section 4.1).  TestNewVoterIsElected.
-//  13. Pre-votes of a candidate.  Raft grants them even for the term in which it has voted for itself,
+//  13. Votes for a new voter.  Raft refuses a candidate that is no voter in its own configuration, so
+//     a voter that has missed the addition or promotion of another can block all elections.
+//     [Transport.Serve] has raft judge such a candidate by its log alone (thesis, section 4.1); see
+//     "Elections" below.  TestNewVoterIsElected, TestVotesForUnknownCandidates, TestChanges.
+//  14. Pre-votes of a candidate.  Raft grants them even for the term in which it has voted for itself,
 //     which splits the vote.  After [Transport.StandForElection] we refuse them for one election
 //     timeout.  A refusal is always safe.  TestCandidateGrantsNoPreVote.
-//  14. Stale pooled connections.  Raft takes their errors for a refused vote.  retryStale asks again;
+//  15. Stale pooled connections.  Raft takes their errors for a refused vote.  retryStale asks again;
 //     requests for votes are idempotent.  TestVoteAfterRestart.
-//  15. Backoff.  Raft waits up to ten seconds before it retries a follower that was down.
+//  16. Backoff.  Raft waits up to ten seconds before it retries a follower that was down.
 //     [Transport.AppendEntries] redials every 50 ms within one call.
 //     TestReplicationRetriesWithoutBackoff.
-//  16. Receiving a snapshot.  Raft reads it from the network in its main goroutine, and cannot vote
+//  17. Receiving a snapshot.  Raft reads it from the network in its main goroutine, and cannot vote
 //     meanwhile.  receiveSnapshot buffers it first.  TestFollowerVotesWhileSnapshotStalls.
-//  17. Deadlines (package transport).  Raft sets none for a request that it receives, and one that
+//  18. Deadlines (package transport).  Raft sets none for a request that it receives, and one that
 //     grows with the size for a snapshot that it sends.  We close a connection that makes no progress,
 //     which to raft is a network error.  TestStalledRequestEndsConnection, TestIdleClient.
-//  18. Rejected pipelines.  Raft stops reading replies and goes on sending, until it blocks for ever.
+//  19. Rejected pipelines.  Raft stops reading replies and goes on sending, until it blocks for ever.
 //     Our pipeline closes itself.  TestPipelineEndsWhenRefused.
-//  19. Large requests.  Raft limits entries by number.  split sends at most 2 MiB at a time, as
+//  20. Large requests.  Raft limits entries by number.  split sends at most 2 MiB at a time, as
 //     consecutive requests that raft could have sent.  TestLargeRequestIsSentInParts.
-//  20. Early elections (cluster.faultDetector).  Raft waits for its timeouts.  When a quorum finds the
+//  21. Early elections (cluster.faultDetector).  Raft waits for its timeouts.  When a quorum finds the
 //     leader gone, the best node injects TimeoutNow.  Any node may start an election at any time.
 //     TestLeaderReplaced, TestLeaderMissedByOne.
-//  21. Leadership transfer (cluster.term.transferTo).  Raft's own blocks writes until the target
+//  22. Leadership transfer (cluster.term.transferTo).  Raft's own blocks writes until the target
 //     answers, without a bound.  We pause writes for at most one election timeout, and the target
 //     injects TimeoutNow (thesis, section 3.10).  TestTransferToSilentNode.
-//  22. Disk errors (storage.Log).  Raft panics if it cannot store its term.  We end raft's goroutine
+//  23. Disk errors (storage.Log).  Raft panics if it cannot store its term.  We end raft's goroutine
 //     with runtime.Goexit and stop the node, which is as safe as a crash.  TestDiskFailsWhileRunning.
-//  23. Moved members.  Raft dials the configured address.  We dial the one that the member has
+//  24. Moved members.  Raft dials the configured address.  We dial the one that the member has
 //     announced since; item 8 makes that safe.  TestRestartWithOtherAddresses.
-//  24. Promotions (cluster.term.promote).  Raft drops a new voter's acknowledgement of its promotion if
+//  25. Promotions (cluster.term.promote).  Raft drops a new voter's acknowledgement of its promotion if
 //     it comes early, so an idle cluster may never commit that entry.  We append a no-op, as any client
 //     could.  TestPromotionCommitsInIdleCluster.
 //
 // # Data races in raft
 //
-//  25. After AddVoter with a new address, raft reads the follower's ID without its lock when that
+//  26. After AddVoter with a new address, raft reads the follower's ID without its lock when that
 //     accepts entries (v1.8.0 too).  appendEntries returns an error for a reply from the old address,
 //     and raft sends again.  TestReplicationRetriesWithoutBackoff.  A pipelined reply can still race.
 //     That is harmless, since the ID keeps its value; scripts/race-suppressions.txt hides the report.
-//  26. Raft does the same when a pipeline cannot send (hashicorp/raft issue 681).  Our pipeline
+//  27. Raft does the same when a pipeline cannot send (hashicorp/raft issue 681).  Our pipeline
 //     reports a rejection instead, which ends it as well.  TestPipelineUnsent.
 //
 // # Performance
 //
-//  27. Overlapped writes, with the write-ahead log only.  Raft's contract is that StoreLogs returns
+//  28. Overlapped writes, with the write-ahead log only.  Raft's contract is that StoreLogs returns
 //     when the entries are durable.  On a leader with other voters it returns earlier, and the
 //     transport withholds every acknowledgement until the write has ended (thesis, section 10.2.1;
 //     wal.Overlap has the argument).  TestCommitWaitsForLeadersDisk, TestFormerLeaderAnswersFromDisk.
-//  28. Commit notification.  Raft sends a new commit index with the next entry, or after its
+//  29. Commit notification.  Raft sends a new commit index with the next entry, or after its
 //     CommitTimeout.  sendCommit sends the same request after 2 ms.  TestFollowerIsToldOfCommit.
-//  29. Idle pipelines.  Raft sends an empty request every CommitTimeout.  After [IdleAfter] we send
+//  30. Idle pipelines.  Raft sends an empty request every CommitTimeout.  After [IdleAfter] we send
 //     one a second; heartbeats are unaffected.  TestIdleFollowerGetsLess.
-//  30. Compaction (storage.Compactor).  Raft counts entries.  We also count bytes, and use only raft's
+//  31. Compaction (storage.Compactor).  Raft counts entries.  We also count bytes, and use only raft's
 //     Snapshot and ReloadConfig.  TestSnapshotByBytes.
+//
+// # Elections
+//
+// Elections are safe if a node votes for at most one candidate in a term, if that candidate's log is
+// at least as up to date as its own, and if a candidate counts only the voters of its own latest
+// configuration.  The voter's configuration is no part of that argument.  Raft consults it to keep
+// removed nodes from disturbing the others.
+//
+// One vote in a term.  Raft's persistVote stores the term, and then the candidate's address.  Its
+// requestVote grants any later request with that term and address.  That is unsafe in two ways.  A
+// node with a new disk has a new id at its predecessor's address, so both could get the vote.  And a
+// crash between the two writes leaves the new term beside an earlier term's candidate, which would get
+// the vote whatever its log lacks.  So hiddenCandidate gives raft an address that matches nobody, and
+// raft grants at most one request in a term, after it has compared the logs.  lastVote repeats that
+// reply to the same id, which is no more than a duplicated message.  A restarted node repeats nothing,
+// which may cost one election.  What is stored does not change.
+//
+// Unknown candidates.  Serve removes the id of a candidate that is no voter here, if this node has no
+// leader, and the candidate's log is longer and does not end in an older term.  In requestVote the id
+// serves only the two checks of the configuration.  Those of the term, the earlier vote and the log
+// remain, and the request still waits for the leader lease.  The handshake has checked the cluster's
+// id, and item 8 lets the candidate count each voter once.  Serve grants a pre-vote under the same
+// conditions, and that changes no state.
+//
+// Removed nodes.  A node whose log has its own removal does not campaign.  Any other removed node
+// lacks a committed change of its configuration, and each quorum of that configuration includes a node
+// that has the change.  That node's log is more up to date, so it refuses the pre-vote, and the removed
+// node starts no new term.  Nor does a request that skips the pre-vote raise the term of a node that
+// has the removal: the id stays, and raft refuses it before it reads the term.  Once the tombstone is
+// applied, the handshake refuses the removed node, which then stops.
 package raftext

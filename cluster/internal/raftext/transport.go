@@ -35,9 +35,9 @@ type Config struct {
 	CurrentAddress func(id raft.ServerID, configured raft.ServerAddress) raft.ServerAddress
 	// ConfiguredAddress returns a node's address in the configuration, or "".
 	ConfiguredAddress func(id raft.ServerID) string
-	// MaybePromoted reports whether a candidate, whose log ends with the entry last, may have become
-	// a voter in an entry that this node does not have yet.
-	MaybePromoted func(candidate raft.ServerID, last uint64) bool
+	// MaybePromoted reports whether a candidate, whose log ends with that entry, may have become a
+	// voter in an entry that this node does not have yet.
+	MaybePromoted func(candidate raft.ServerID, lastIndex, lastTerm uint64) bool
 	// Leads reports whether this node leads, and has the node id in its configuration.
 	Leads func(id raft.ServerID) bool
 	// Commit returns raft's commit index, and then its term, read in that order.
@@ -92,7 +92,7 @@ func New(ctx context.Context, c Config) *Transport {
 			Stream: c.Stream, MaxPool: maxPool, Timeout: c.RequestTimeout, Logger: c.Logger,
 			MsgpackUseNewTimeFormat: true,
 		}),
-		Stable: newTermGuard(c.Stable), Lease: newLeaderLease(c.LeaderLease), End: end,
+		Stable: newTermGuard(hiddenCandidate{c.Stable}), Lease: newLeaderLease(c.LeaderLease), End: end,
 		c: c, ctx: ctx,
 		wait:   func() bool { return deadline.Sleep(ctx, 50*time.Millisecond) },
 		leader: leaderState{Commit: c.Commit, End: end, Stop: ctx.Done(), IdlePeriod: time.Second},
@@ -150,13 +150,14 @@ func (t *Transport) Heartbeat(rpc raft.RPC) {
 // begins only after a timeout.
 //
 // Raft refuses to vote for a node that is no voter in its own configuration, even if that node's
-// log is longer.  If the leader is lost just after it has promoted a node, that one may be the only
+// log is longer.  If this node has missed the addition or promotion of another, that may be the only
 // electable node.  Raft skips the check for a request without the candidate's id, as its older
 // versions send it, so Serve removes the id.  Servers do not consult their configuration when they
 // vote (Raft thesis, section 4.1).
 func (t *Transport) Serve(ctx context.Context, requests <-chan raft.RPC) {
 	answers := make(chan raft.RPCResponse, 1)
 	held := make(chan raft.RPC) // requests for votes that have waited, and snapshots that have arrived
+	var voted lastVote
 	var holding sync.WaitGroup
 	defer holding.Wait()
 	requeue := func(rpc raft.RPC) {
@@ -189,9 +190,6 @@ func (t *Transport) Serve(ctx context.Context, requests <-chan raft.RPC) {
 		}
 		t.fitAppend(&rpc)
 		vote, isVote := rpc.Command.(*raft.RequestVoteRequest)
-		if isVote && t.c.MaybePromoted(raft.ServerID(vote.ID), vote.LastLogIndex) {
-			vote.ID = nil // without an id, raft skips its check that the candidate is a voter
-		}
 		preVote, isPreVote := rpc.Command.(*raft.RequestPreVoteRequest)
 		if isVote && !t.Lease.BeginVote() {
 			if hasWaited {
@@ -203,6 +201,13 @@ func (t *Transport) Serve(ctx context.Context, requests <-chan raft.RPC) {
 				requeue(rpc)
 			})
 			continue
+		}
+		var asked ballot
+		if isVote {
+			asked = ballotOf(vote)
+			if t.c.MaybePromoted(raft.ServerID(vote.ID), vote.LastLogIndex, vote.LastLogTerm) {
+				vote.ID = nil // without an id, raft skips its check that the candidate is a voter
+			}
 		}
 		asker := rpc.RespChan
 		rpc.RespChan = answers
@@ -216,8 +221,12 @@ func (t *Transport) Serve(ctx context.Context, requests <-chan raft.RPC) {
 			if isVote {
 				t.Lease.EndVote()
 			}
+			if r, ok := a.Response.(*raft.RequestVoteResponse); ok && isVote {
+				voted.settle(asked, r)
+			}
 			if r, ok := a.Response.(*raft.RequestPreVoteResponse); ok && isPreVote {
-				r.Granted = r.Granted || (r.Term <= preVote.Term && t.c.MaybePromoted(raft.ServerID(preVote.ID), preVote.LastLogIndex))
+				maybePromoted := t.c.MaybePromoted(raft.ServerID(preVote.ID), preVote.LastLogIndex, preVote.LastLogTerm)
+				r.Granted = r.Granted || (r.Term <= preVote.Term && maybePromoted)
 				r.Granted = r.Granted && int64(time.Since(epoch)) >= t.standsUntil.Load()
 			}
 			if r, ok := a.Response.(*raft.AppendEntriesResponse); ok && r.Success {

@@ -136,7 +136,7 @@ func TestCandidateGrantsNoPreVote(t *testing.T) {
 	t.Parallel()
 	transport := &Transport{
 		Lease: newLeaderLease(0), rpcs: make(chan raft.RPC),
-		c: Config{ElectionTimeout: time.Hour, MaybePromoted: func(raft.ServerID, uint64) bool { return false }},
+		c: Config{ElectionTimeout: time.Hour, MaybePromoted: func(raft.ServerID, uint64, uint64) bool { return false }},
 	}
 	requests := make(chan raft.RPC)
 	go transport.Serve(t.Context(), requests)
