@@ -297,8 +297,14 @@ func (c *readIndexer) serveVoter(v *voter) {
 		number := c.asked // rounds that begin later wake the voter again, if they need it
 		c.mu.Unlock()
 		for tries := 0; c.awaits(v, number); tries++ {
+			if c.askVoter(v) {
+				continue
+			}
+			if _, isMember := c.members.server(string(v.id)); !isMember {
+				break // a removed voter will never answer
+			}
 			// The first failure is retried at once, since it may only mean a stale connection.
-			if !c.askVoter(v) && tries > 0 && !sleepJittered(c.ctx, 10*time.Millisecond, nil) {
+			if tries > 0 && !sleepJittered(c.ctx, 10*time.Millisecond, nil) {
 				return
 			}
 		}
@@ -318,7 +324,11 @@ func (c *readIndexer) askVoter(v *voter) bool {
 	v.asking.Lock()
 	defer v.asking.Unlock()
 	if v.line == nil {
-		v.line, _ = c.members.line(c.ctx, peer{string(v.id), c.members.addressOf(v.id)}) // raft logs unreachable nodes
+		address := c.members.addressOf(v.id)
+		if address == "" {
+			return false // the voter has been removed
+		}
+		v.line, _ = c.members.line(c.ctx, peer{string(v.id), address}) // raft logs unreachable nodes
 	}
 	if v.pending == 0 {
 		c.send(v)
