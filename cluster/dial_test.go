@@ -2,12 +2,14 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 )
 
 // The loss of a leader and of the names at the same time, as of a machine where both were: the
@@ -60,5 +62,20 @@ func TestElectionWithoutNames(t *testing.T) {
 		}
 		waitServing(t, rest...)
 		register(t, rest[0], "after")
+	})
+}
+
+// A request that still dials a frozen leader is given up as soon as there is another one.
+func TestCallGivesUpWhileItDials(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(t *testing.T) {
+		n := newCluster(t, 1)[0]
+		changed, electedAfter := make(chan struct{}), quick.request/10
+		time.AfterFunc(electedAfter, func() { close(changed) })
+		began := time.Now()
+		_, err := n.links.Call(t.Context(), frozenAddress(t), "leader", requestStatus, nil, changed)
+		if took := time.Since(began); took != electedAfter || !errors.Is(err, errNotRun) {
+			t.Errorf("got %v after %v, want %v after %v", err, took, errNotRun, electedAfter)
+		}
 	})
 }

@@ -112,3 +112,19 @@ func listenAt(t testing.TB, address string) net.Listener {
 	t.Cleanup(func() { l.Close() })
 	return l
 }
+
+// frozenAddress returns an address that accepts connections, and never answers.
+func frozenAddress(t testing.TB) string {
+	t.Helper()
+	l := listenAt(t, freeAddresses(t, 1)[0])
+	go func() {
+		for {
+			conn, err := l.Accept()
+			if err != nil {
+				return
+			}
+			defer conn.Close()
+		}
+	}()
+	return l.Addr().String()
+}

@@ -86,6 +86,11 @@ type dialing struct {
 
 // Get returns a link to the node at that address.  The node must have that id, unless id is empty.
 func (p *Pool) Get(ctx context.Context, address, id string) (*Link, error) {
+	return p.get(ctx, address, id, nil)
+}
+
+// get is Get that also ends when giveUp is closed.  The dial goes on for other callers.
+func (p *Pool) get(ctx context.Context, address, id string, giveUp <-chan struct{}) (*Link, error) {
 	key := id + "@" + address
 	p.mu.Lock()
 	if p.closed {
@@ -101,6 +106,8 @@ func (p *Pool) Get(ctx context.Context, address, id string) (*Link, error) {
 	p.mu.Unlock()
 	select {
 	case <-d.ready:
+	case <-giveUp:
+		return nil, fmt.Errorf("%w: dial %s: given up", ErrNotRun, address)
 	case <-ctx.Done():
 		return nil, fmt.Errorf("%w: dial %s: %w", ErrNotRun, address, context.Cause(ctx))
 	}
@@ -134,7 +141,7 @@ func (p *Pool) dial(d *dialing, address, id string) {
 // Call sends a request to the node at that address; see [Link.Call].
 func (p *Pool) Call(ctx context.Context, address, id string, kind RequestKind, body []byte,
 	giveUp <-chan struct{}) ([]byte, error) {
-	l, err := p.Get(ctx, address, id)
+	l, err := p.get(ctx, address, id, giveUp)
 	if err != nil {
 		return nil, err
 	}
