@@ -15,16 +15,17 @@ import (
 const testPeerService = "peers.test:9092"
 
 // staleAnswers are what a dial meets by the name of a node that has moved.
-var staleAnswers = []string{"silence", "refusal", "no such host", "another node"}
+var staleAnswers = []string{"silence", "refusal", "no such host", "another node", "frozen process"}
 
 // pods are three nodes with mTLS that get a new IP address at each start, which the DNS never learns.
 type pods struct {
-	t     *testing.T
-	stale string // one of staleAnswers
-	names []string
-	first []string // the addresses in the DNS
-	nodes []*Node
-	ca    *testAuthority
+	t      *testing.T
+	stale  string // one of staleAnswers
+	names  []string
+	first  []string // the addresses in the DNS
+	frozen string   // an address that accepts connections, and never answers
+	nodes  []*Node
+	ca     *testAuthority
 
 	mu      sync.Mutex
 	current []string
@@ -34,6 +35,7 @@ func newPods(t *testing.T, stale, service string) *pods {
 	p := &pods{t: t, stale: stale, names: []string{"a.test:9092", "b.test:9092", "c.test:9092"}, first: freeAddresses(t, 3)}
 	p.current = slices.Clone(p.first)
 	p.ca = newCA(t)
+	p.frozen = frozenAddress(t)
 	for i, address := range p.first {
 		o := testOptions(t, address, 3, p.names)
 		o.Advertise, o.PeerService = p.names[i], service
@@ -59,6 +61,8 @@ func (p *pods) networkAt(own string) transport.Network {
 		case i < 0:
 		case current[i] == p.first[i], p.stale == "refusal":
 			address = p.first[i]
+		case p.stale == "frozen process":
+			address = p.frozen
 		case p.stale == "another node":
 			address = own
 		case p.stale == "no such host":

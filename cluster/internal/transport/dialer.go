@@ -10,6 +10,9 @@ import (
 const (
 	// stagger is how long a dial may take before the next route is tried as well.
 	stagger = 100 * time.Millisecond
+	// slowHandshake is the same for a handshake.  It is longer, since a second handshake adds to the load of
+	// a node that is merely busy.
+	slowHandshake = 500 * time.Millisecond
 	// serviceTries bounds the connections to the peer service in one dial.  Each reaches a random node.
 	serviceTries = 15
 )
@@ -37,41 +40,64 @@ const (
 // attempt is the outcome of dialing by one route.
 type attempt struct {
 	route route
-	hint  hint // set for byHint
-	conn  net.Conn
+	hint  hint     // set for byHint
+	conn  net.Conn // nil after an error
 	err   error
+
+	reached net.Addr // where the connection has led; set when its handshake begins
+	reply   *Reply   // the other node's answer, which may be a refusal
 }
 
-// Connect offers connections to accept, one at a time, until accept returns nil.  Accept owns each
-// connection that it gets.  If all routes fail, Connect returns the error of dialing by name.  An
-// empty service means none.
-func (d *dialer) Connect(ctx context.Context, name, service string, accept func(attempt) error) error {
+// greeter is the caller's side of [dialer.Connect].
+type greeter struct {
+	// shakeHands returns the connection to use, or closes the attempt's.  Several may run at once, and ctx
+	// ends when another has won.  Nil means that there is no handshake.
+	shakeHands func(ctx context.Context, a attempt) (net.Conn, *Reply, error)
+	// accept gets the outcomes of the handshakes, one at a time, until it returns nil.  It owns each
+	// connection that it gets.
+	accept func(attempt) error
+}
+
+// greet returns an attempt that has connected, with the outcome of its handshake.
+func (g greeter) greet(ctx context.Context, a attempt) attempt {
+	a.reached = a.conn.RemoteAddr()
+	if g.shakeHands != nil {
+		a.conn, a.reply, a.err = g.shakeHands(ctx, a)
+	}
+	return a
+}
+
+// Connect offers connections to g until it accepts one.  If all routes fail, Connect returns the error
+// of dialing by name.  An empty service means none.
+func (d *dialer) Connect(ctx context.Context, name, service string, g greeter) error {
 	if isLiteral(name) {
 		conn, err := d.dial(ctx, "tcp", name)
 		if err != nil {
 			return err
 		}
-		return accept(attempt{conn: conn})
+		return g.accept(g.greet(ctx, attempt{conn: conn}))
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	r := race{dialer: d, name: name, service: service, attempts: make(chan attempt), tried: map[string]bool{}}
+	r := race{dialer: d, greeter: g, name: name, service: service, attempts: make(chan attempt), tried: map[string]bool{}}
 	defer func() { go r.closeLosers() }()
-	return r.run(ctx, accept)
+	return r.run(ctx)
 }
 
 // race is the state of one [dialer.Connect].
 type race struct {
 	*dialer
+	greeter
 	name, service string
 
 	attempts     chan attempt
-	underWay     int
+	underWay     int             // dials and slow handshakes, each of which sends to attempts
+	slow         int             // the handshakes among them
 	tried        map[string]bool // IP addresses with their ports
 	serviceDials int
 }
 
-func (r *race) run(ctx context.Context, accept func(attempt) error) error {
+func (r *race) run(ctx context.Context) error {
 	r.start(ctx, r.name, attempt{route: byName})
 	next := time.NewTimer(stagger)
 	defer next.Stop()
@@ -80,16 +106,20 @@ func (r *race) run(ctx context.Context, accept func(attempt) error) error {
 		select {
 		case <-next.C:
 			// A refusal mostly means that the node is down, which its peers must learn quickly.
-			if nameErr != nil && !isUnresolved(nameErr) {
+			if nameErr != nil && !isUnresolved(nameErr) && r.slow == 0 {
 				return nameErr
 			}
 			r.startNext(ctx)
 			next.Reset(stagger)
 		case a := <-r.attempts:
 			r.underWay--
-			if a.err == nil {
-				r.tried[a.conn.RemoteAddr().String()] = true
-				a.err = accept(a)
+			if a.reached != nil {
+				r.slow--
+			} else if a.err == nil && !r.greetInTime(ctx, &a) {
+				continue
+			}
+			if a.reached != nil {
+				a.err = r.accept(a)
 			}
 			if a.err == nil {
 				return nil
@@ -103,6 +133,23 @@ func (r *race) run(ctx context.Context, accept func(attempt) error) error {
 		}
 	}
 	return nameErr
+}
+
+// greetInTime does the handshake of a, and reports whether that has ended.  A slow one goes on in the
+// background, since a frozen process at an old address would otherwise hide the other routes.
+func (r *race) greetInTime(ctx context.Context, a *attempt) bool {
+	r.tried[a.conn.RemoteAddr().String()] = true
+	greeted := make(chan attempt)
+	go func(dialed attempt) { greeted <- r.greet(ctx, dialed) }(*a)
+	select {
+	case *a = <-greeted:
+		return true
+	case <-time.After(slowHandshake):
+		r.underWay++
+		r.slow++
+		go func() { r.attempts <- <-greeted }()
+		return false
+	}
 }
 
 // startNext dials by the next route, if there is one.  A hint may have arrived since the last call.

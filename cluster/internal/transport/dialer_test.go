@@ -85,10 +85,10 @@ func TestDialer(t *testing.T) {
 				}
 				began := time.Now()
 				var conn net.Conn
-				err := d.Connect(t.Context(), name, "", func(a attempt) error {
+				err := d.Connect(t.Context(), name, "", greeter{accept: func(a attempt) error {
 					conn = a.conn
 					return nil
-				})
+				}})
 				if took := time.Since(began); took != tc.took || !errors.Is(err, tc.err) || (conn == nil) != (err != nil) {
 					t.Errorf("got %v, %v after %v, want error %v after %v", conn, err, took, tc.err, tc.took)
 				}
@@ -147,14 +147,59 @@ func TestPeerServiceIsSpared(t *testing.T) {
 		}}
 		for _, want := range []int{serviceTries, 0} {
 			got := 0
-			err := d.Connect(t.Context(), name, service, func(attempt) error {
+			err := d.Connect(t.Context(), name, service, greeter{accept: func(attempt) error {
 				got++
 				return errRefused
-			})
+			}})
 			if got != want || !errors.Is(err, unresolved) {
 				t.Errorf("got %d connections and %v, want %d and the name's error", got, err, want)
 			}
 			d.hints.noteOutbound(name, &Reply{}, tcpAddr("192.0.2.1:9092"))
 		}
 	})
+}
+
+// A slow handshake lets other routes be tried, but is neither repeated nor cut short.
+func TestSlowHandshake(t *testing.T) {
+	const name, hinted, old = "a.test:9092", "192.0.2.1:9092", "192.0.2.2:9092"
+	const slow = 2 * time.Second
+	for what, test := range map[string]struct {
+		inDNS      string // empty if the name's address refuses
+		took       time.Duration
+		handshakes int32
+	}{
+		"the name is right":            {hinted, slow, 1},
+		"the name's address refuses":   {"", slow, 1},
+		"the name's address is slower": {old, slowHandshake + slow, 2},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var handshakes, closed atomic.Int32
+			d := dialer{dial: func(_ context.Context, _, address string) (net.Conn, error) {
+				if address == name {
+					address = test.inDNS
+				}
+				if address == "" {
+					return nil, errRefused
+				}
+				return addressedConn{nil, address, &closed}, nil
+			}}
+			d.hints.noteOutbound(name, &Reply{}, tcpAddr(hinted))
+			shakeHands := func(ctx context.Context, a attempt) (net.Conn, *Reply, error) {
+				handshakes.Add(1)
+				if a.reached.String() == old {
+					<-ctx.Done() // succeeds just too late
+				} else {
+					time.Sleep(slow)
+				}
+				return a.conn, nil, nil
+			}
+			began := time.Now()
+			err := d.Connect(t.Context(), name, "", greeter{shakeHands, func(a attempt) error { return a.err }})
+			synctest.Wait()
+			took, open := time.Since(began), handshakes.Load()-closed.Load()
+			if err != nil || took != test.took || handshakes.Load() != test.handshakes || open != 1 {
+				t.Errorf("%s: got %v after %v and %d handshakes, with %d connections open", what, err, took, handshakes.Load(), open)
+			}
+		})
+	}
 }

@@ -50,10 +50,10 @@ func (s *Port) Resolve(ctx context.Context, address string) []string {
 // DialTCP connects to a node's port without a handshake.
 func (s *Port) DialTCP(ctx context.Context, address string) (net.Conn, error) {
 	var conn net.Conn
-	err := s.dialer.Connect(ctx, address, "", func(a attempt) error {
+	err := s.dialer.Connect(ctx, address, "", greeter{accept: func(a attempt) error {
 		conn = a.conn
 		return nil
-	})
+	}})
 	return conn, err
 }
 

@@ -256,17 +256,19 @@ func (s *Port) connectOnce(ctx context.Context, kind ConnKind, address, target s
 	if target == "" || kind == KindProbe {
 		service = "" // The caller wants to know who is at this very address.
 	}
-	dialErr := s.dialer.Connect(ctx, address, service, func(a attempt) error {
-		meant := cmp.Or(target, a.hint.node)
-		c, r, failure := s.shakeHands(ctx, a.conn, kind, address, meant, secured)
-		isMeant := failure == nil || (r != nil && r.ID == meant)
-		needsPlain := s.c.TLS.Optional && errors.Is(failure, errPlainNode) && a.route != byService
+	meant := func(a attempt) string { return cmp.Or(target, a.hint.node) }
+	shakeHands := func(ctx context.Context, a attempt) (net.Conn, *Reply, error) {
+		return s.shakeHands(ctx, a.conn, kind, address, meant(a), secured)
+	}
+	accept := func(a attempt) error {
+		isMeant := a.err == nil || (a.reply != nil && a.reply.ID == meant(a))
+		needsPlain := s.c.TLS.Optional && errors.Is(a.err, errPlainNode) && a.route != byService
 		isFinal := isMeant || needsPlain
 		if isFinal || a.route == byName {
-			conn, reply, err = c, r, failure
+			conn, reply, err = a.conn, a.reply, a.err
 		}
-		if failure == nil && a.route != byService {
-			s.dialer.hints.noteOutbound(address, r, a.conn.RemoteAddr())
+		if a.err == nil && a.route != byService {
+			s.dialer.hints.noteOutbound(address, a.reply, a.reached)
 		}
 		if isFinal {
 			return nil
@@ -274,10 +276,11 @@ func (s *Port) connectOnce(ctx context.Context, kind ConnKind, address, target s
 		// A timeout does not disprove an address that has worked, since the node may only be slow.
 		isGuess := a.route == byHint && !a.hint.verified
 		if isGuess || ctx.Err() == nil {
-			s.dialer.hints.forget(address, a.conn.RemoteAddr())
+			s.dialer.hints.forget(address, a.reached)
 		}
-		return failure
-	})
+		return a.err
+	}
+	dialErr := s.dialer.Connect(ctx, address, service, greeter{shakeHands, accept})
 	if dialErr != nil && err == nil {
 		err = fmt.Errorf("cluster: dial node: %w", dialErr)
 	}
