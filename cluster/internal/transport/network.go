@@ -29,24 +29,6 @@ func (n Network) withDefaults() Network {
 	return n
 }
 
-// Resolve returns all addresses that a name stands for.  The name of a headless service stands for
-// all of its nodes.
-func (s *Port) Resolve(ctx context.Context, address string) []string {
-	host, port, err := net.SplitHostPort(address)
-	if err != nil {
-		return nil
-	}
-	ips, err := s.c.Network.LookupHost(ctx, host)
-	if err != nil || len(ips) < 2 {
-		return []string{address} // the dial will report any DNS error
-	}
-	all := make([]string, len(ips))
-	for i, ip := range ips {
-		all[i] = net.JoinHostPort(ip, port)
-	}
-	return all
-}
-
 // DialTCP connects to a node's port without a handshake.
 func (s *Port) DialTCP(ctx context.Context, address string) (net.Conn, error) {
 	var conn net.Conn

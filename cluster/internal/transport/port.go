@@ -67,6 +67,7 @@ type Port struct {
 	handler  Handler // set by Start
 	listener net.Listener
 	dialer   dialer
+	resolved resolvedNames
 
 	ctx    context.Context // ends with the port
 	cancel context.CancelFunc
@@ -288,7 +289,8 @@ func (s *Port) connectOnce(ctx context.Context, kind ConnKind, address, target s
 }
 
 // shakeHands does the handshake on a connection that this node dialed, and closes it if that fails.
-// The certificate must be valid for address, by whichever route the connection was made.
+// The certificate must be valid for address, by whichever route the connection was made, or for a name
+// that [Port.Resolve] has resolved to it.
 func (s *Port) shakeHands(ctx context.Context, raw net.Conn, kind ConnKind, address, target string,
 	secured bool) (net.Conn, *Reply, error) {
 	tracked, ok := s.track(raw)
@@ -300,7 +302,7 @@ func (s *Port) shakeHands(ctx context.Context, raw net.Conn, kind ConnKind, addr
 	defer stop()
 	if secured {
 		host, _, _ := net.SplitHostPort(address)
-		conn = tls.Client(conn, s.c.TLS.client(host))
+		conn = tls.Client(conn, s.c.TLS.client(host, s.resolved.hostsAt(address)...))
 	}
 	reply, err := s.greet(conn, kind, target)
 	if err != nil && reply != nil {

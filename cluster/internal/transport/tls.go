@@ -63,10 +63,14 @@ func (o TLS) server() *tls.Config {
 }
 
 // client returns the configuration for dialing host, which requires a node certificate of the peer.
-func (o TLS) client(host string) *tls.Config {
+// That may be for one of the aliases instead of host.
+func (o TLS) client(host string, aliases ...string) *tls.Config {
 	c := o.Current()
 	if c.ServerName == "" {
 		c.ServerName = host
+		if len(aliases) > 0 && !c.InsecureSkipVerify {
+			verifyAnyOf(c, append(aliases, host))
+		}
 	}
 	verify := c.VerifyConnection
 	c.VerifyConnection = func(state tls.ConnectionState) error {
@@ -79,6 +83,49 @@ func (o TLS) client(host string) *tls.Config {
 		return nil
 	}
 	return c
+}
+
+// verifyAnyOf makes c accept a certificate for any of the hosts.  Package tls can check only one name,
+// so this replaces its verification by the same steps, including the callbacks that c had.
+func verifyAnyOf(c *tls.Config, hosts []string) {
+	verifyPeer, verifyConnection := c.VerifyPeerCertificate, c.VerifyConnection
+	c.InsecureSkipVerify, c.VerifyPeerCertificate = true, nil
+	c.VerifyConnection = func(state tls.ConnectionState) (err error) {
+		if state.VerifiedChains, err = verifyChain(c, state.PeerCertificates, hosts); err != nil {
+			return &tls.CertificateVerificationError{UnverifiedCertificates: state.PeerCertificates, Err: err}
+		}
+		if verifyPeer != nil {
+			var raw [][]byte
+			for _, certificate := range state.PeerCertificates {
+				raw = append(raw, certificate.Raw)
+			}
+			if err := verifyPeer(raw, state.VerifiedChains); err != nil {
+				return err
+			}
+		}
+		if verifyConnection != nil {
+			return verifyConnection(state)
+		}
+		return nil
+	}
+}
+
+// verifyChain verifies a server's certificates for any of the hosts.  If none fits, the error names the first.
+func verifyChain(c *tls.Config, chain []*x509.Certificate, hosts []string) ([][]*x509.Certificate, error) {
+	leaf := chain[0]
+	options := x509.VerifyOptions{DNSName: hosts[0], Roots: c.RootCAs, Intermediates: x509.NewCertPool()}
+	for _, host := range hosts {
+		if leaf.VerifyHostname(host) == nil {
+			options.DNSName = host
+		}
+	}
+	for _, intermediate := range chain[1:] {
+		options.Intermediates.AddCert(intermediate)
+	}
+	if c.Time != nil {
+		options.CurrentTime = c.Time()
+	}
+	return leaf.Verify(options)
 }
 
 // InsecureError is an error caused by certificates, or the lack of them.  An operator has to fix
