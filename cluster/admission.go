@@ -21,7 +21,7 @@ type admission struct {
 	members      *members
 	guard        *incarnationGuard
 	bootstrapper *bootstrapper
-	stored       raft.Configuration // the configuration on disk when the node was opened
+	peers        *peerList
 }
 
 // hello returns the handshake message with which this node identifies itself when it dials.
@@ -64,7 +64,7 @@ func (a *admission) admit(p *transport.Hello) transport.Reply {
 			reply.Status, reply.Text = transport.StatusRefused, err.Error()
 		}
 	case p.Cluster == "" && id.Cluster == "":
-		a.bootstrapper.see(peer{p.ID, p.Address})
+		a.peers.see(peer{p.ID, p.Address})
 	}
 	return reply
 }
@@ -73,11 +73,7 @@ func (a *admission) admit(p *transport.Hello) transport.Reply {
 // advertises.  Address hints are used only for such nodes, since a hint would hide a mistake in a new
 // address.
 func (a *admission) isMember(p *transport.Hello) bool {
-	servers := a.stored.Servers
-	if a.members.runs() {
-		servers = a.members.servers()
-	}
-	return slices.ContainsFunc(servers, func(s raft.Server) bool {
+	return slices.ContainsFunc(a.peers.configuration(), func(s raft.Server) bool {
 		return string(s.ID) == p.ID && string(s.Address) == p.Address
 	})
 }

@@ -21,6 +21,7 @@ type announcer struct {
 	opts     *Options
 	dir      *storage.Dir
 	members  *members
+	peers    *peerList
 	watch    *leaderWatch
 	guard    *incarnationGuard
 	registry registry
@@ -56,18 +57,9 @@ func (a *announcer) announce(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, a.opts.timing.request)
 	defer cancel()
 	body := (&peer{a.self.ID, a.self.RaftAddress}).append(nil)
-	targets := map[peer]bool{}
-	for _, address := range a.opts.Join {
-		targets[peer{"", address}] = true
-	}
-	for _, s := range a.members.servers() {
-		if string(s.ID) != a.self.ID {
-			targets[peer{string(s.ID), string(s.Address)}] = true
-		}
-	}
 	var elsewhere atomic.Pointer[error] // set if a node of Join belongs to another cluster
 	var found atomic.Bool               // set if another node of this cluster answered
-	forEach(targets, func(p peer) {
+	a.peers.visit(ctx, a.peers.all(), func(p peer) {
 		answer, err := a.members.call(ctx, p, requestAnnounce, body, nil)
 		var st status
 		switch {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -27,27 +26,13 @@ type bootstrapper struct {
 	dir      *storage.Dir
 	promises *promises
 	members  *members
+	peers    *peerList
 	fail     func(error) // stops the node
 	warned   *raftext.Warnings
 
 	// failure is the error of the last attempt to form or join a cluster; nil if that went well.
 	failure atomic.Pointer[string]
 	heard   time.Time // when the promise's coordinator last answered
-
-	mu   sync.Mutex        // guards seen
-	seen map[string]string // addresses of fresh nodes that connected to this one, by id
-}
-
-// see remembers a fresh node that connected to this one.
-func (f *bootstrapper) see(p peer) {
-	if _, err := transport.CheckAddress(p.Address); err != nil || p.ID == "" || p.ID == f.self.ID {
-		return
-	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if len(f.seen) < maxExpect {
-		f.seen[p.ID] = p.Address
-	}
 }
 
 // run works towards membership until this node is in a cluster or stops.
@@ -83,17 +68,16 @@ func (f *bootstrapper) note(err error) {
 func (f *bootstrapper) step() error {
 	ctx, cancel := context.WithTimeout(f.ctx, f.opts.timing.request)
 	defer cancel()
-	others := f.discover(ctx)
+	others := f.peers.discover(ctx)
 	id := f.dir.Identity()
 	if id.Cluster != "" {
 		return nil // this node became a member meanwhile
 	}
 	p := id.Promise
-	for _, o := range others {
-		if o.cluster != "" {
-			return f.joinBy(ctx, o)
-		}
+	if via, found := wayIn(others); found {
+		return f.joinBy(via)
 	}
+	// Forming gets only the time that is left, since a silent address may be that of a member.
 	switch {
 	case p == nil:
 		return f.coordinate(ctx, others, id.Round)
@@ -108,47 +92,21 @@ func (f *bootstrapper) step() error {
 	}
 }
 
-// discover asks all nodes that can be found for their status.
-func (f *bootstrapper) discover(ctx context.Context) []status {
-	targets := map[peer]bool{}
-	for _, a := range f.opts.Join {
-		for _, each := range f.members.port.Resolve(ctx, a) {
-			targets[peer{"", each}] = true
-		}
+// wayIn returns a member of a cluster, and prefers one that knows a leader.
+func wayIn(others []status) (via status, found bool) {
+	i := slices.IndexFunc(others, func(o status) bool { return o.canAdmit() })
+	if i < 0 {
+		i = slices.IndexFunc(others, func(o status) bool { return o.cluster != "" })
 	}
-	f.mu.Lock()
-	for id, a := range f.seen {
-		targets[peer{id, a}] = true
+	if i < 0 {
+		return status{}, false
 	}
-	f.mu.Unlock()
-	if p := f.dir.Identity().Promise; p != nil {
-		for _, m := range p.Members {
-			targets[peer(m)] = true
-		}
-	}
-	var peers []peer
-	for p := range targets {
-		if p.Address != f.self.Address {
-			peers = append(peers, p)
-		}
-	}
-	// One node may answer at several addresses.
-	byID := map[string]status{}
-	for _, st := range f.members.statuses(ctx, peers) {
-		if st.ID != f.self.ID {
-			byID[st.ID] = st
-		}
-	}
-	var others []status
-	for _, st := range byID {
-		others = append(others, st)
-	}
-	slices.SortFunc(others, func(a, b status) int { return cmp.Compare(a.ID, b.ID) })
-	return others
+	return others[i], true
 }
 
-// joinBy asks a member of a cluster to let this node in.
-func (f *bootstrapper) joinBy(ctx context.Context, via status) error {
+// joinBy asks a member of a cluster to let this node in.  The request has its own timeout, since a
+// silent address uses up that of the search.
+func (f *bootstrapper) joinBy(via status) error {
 	err := f.promises.follow(via)
 	if errors.Is(err, ErrWrongCluster) {
 		f.fail(err)
@@ -156,6 +114,8 @@ func (f *bootstrapper) joinBy(ctx context.Context, via status) error {
 	if err != nil {
 		return err
 	}
+	ctx, cancel := context.WithTimeout(f.ctx, f.opts.timing.request)
+	defer cancel()
 	_, err = f.members.links.Call(ctx, via.Address, via.ID, requestJoin, f.self.append(nil), nil)
 	if errors.Is(err, ErrRemoved) {
 		f.fail(err)

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 
@@ -21,6 +19,9 @@ type Formation struct {
 	Found, Expected int
 	// Foreign are the addresses of Join at which nodes of other clusters answer, sorted.
 	Foreign []string
+	// Awaited is the id of a cluster that this node has begun to join, if none of its members answers.
+	// The node forms no other cluster until its data directory is emptied.
+	Awaited string
 }
 
 // Formation asks the nodes of [Options].Join that are no members of this node's cluster.  It needs
@@ -28,15 +29,15 @@ type Formation struct {
 func (n *Node) Formation(ctx context.Context) Formation {
 	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
-	servers := n.members.servers()
-	if n.disk.Dir.Identity().Cluster != "" || len(servers) > 0 {
-		return Formation{Foreign: n.foreign(ctx, servers)}
+	id := n.disk.Dir.Identity()
+	if id.Cluster != "" || len(n.members.servers()) > 0 {
+		return Formation{Foreign: n.foreign(ctx)}
 	}
-	f := Formation{Forming: true, Found: 1, Expected: n.opts.Expect}
-	for _, other := range n.bootstrapper.discover(ctx) {
+	f := Formation{Forming: true, Found: 1, Expected: n.opts.Expect, Awaited: awaitedCluster(id)}
+	for _, other := range n.peers.discover(ctx) {
 		if other.cluster != "" {
-			f.Expected = 0
-		} else if other.expect == uint64(n.opts.Expect) {
+			f.Expected, f.Awaited = 0, ""
+		} else if other.expect == uint64(n.opts.Expect) && !isPromisedElsewhere(other, id) {
 			f.Found++
 		}
 	}
@@ -44,29 +45,19 @@ func (n *Node) Formation(ctx context.Context) Formation {
 }
 
 // foreign returns the addresses of Join whose nodes refuse this one's cluster id.
-func (n *Node) foreign(ctx context.Context, members []raft.Server) (found []string) {
-	isMember := func(address string) bool {
-		return slices.ContainsFunc(members, func(s raft.Server) bool { return string(s.Address) == address })
-	}
-	targets := map[string]bool{}
-	for _, address := range n.opts.Join {
-		if address != n.self.Address && !isMember(address) {
-			targets[address] = true
-		}
-	}
+func (n *Node) foreign(ctx context.Context) (found []string) {
+	strangers := slices.DeleteFunc(n.peers.distinct(), func(p peer) bool { return p.ID != "" })
 	var mu sync.Mutex // guards found
-	forEach(targets, func(name string) {
-		for _, address := range n.port.Resolve(ctx, name) {
-			conn, _, err := n.port.Connect(ctx, transport.KindProbe, address, "")
-			if err == nil {
-				conn.Close()
-			} else if errors.Is(err, ErrWrongCluster) {
-				mu.Lock()
-				found = append(found, address)
-				mu.Unlock()
-			}
+	n.peers.visit(ctx, strangers, func(p peer) {
+		conn, _, err := n.port.Connect(ctx, transport.KindProbe, p.Address, "")
+		if err == nil {
+			conn.Close()
+		} else if errors.Is(err, ErrWrongCluster) {
+			mu.Lock()
+			found = append(found, p.Address)
+			mu.Unlock()
 		}
 	})
 	slices.Sort(found)
-	return slices.Compact(found)
+	return found
 }

@@ -7,8 +7,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
@@ -152,7 +150,7 @@ func (a *incarnationGuard) evaluateSelf(p process) (transport.Status, string) {
 // introduce announces this process to the other members before raft sends or receives anything.  A
 // member may reject it, and so may a process that already runs the node.  If nobody answers, as
 // after a restart of the whole cluster, the node goes on.
-func (a *incarnationGuard) introduce(ctx context.Context, members raft.Configuration, links *transport.Pool) error {
+func (a *incarnationGuard) introduce(ctx context.Context, peers *peerList, links *transport.Pool) error {
 	if len(a.process().history) == 1 {
 		return nil // this process created the directory, so no clone can exist yet
 	}
@@ -161,20 +159,17 @@ func (a *incarnationGuard) introduce(ctx context.Context, members raft.Configura
 	// A node may take one election timeout to answer, see recognize.
 	asking, cancel := context.WithTimeout(ctx, 2*a.opts.timing.election)
 	defer cancel()
-	targets := map[peer]bool{a.self: true}
-	for _, address := range a.opts.Join {
-		targets[peer{"", address}] = true
-	}
-	var mu sync.Mutex           // guards silent
-	silent := map[string]bool{} // the other members that have not answered
-	for _, s := range members.Servers {
-		m := peer{string(s.ID), string(s.Address)}
-		targets[m] = true
-		if m.ID != a.self.ID {
-			silent[m.ID] = true
+	targets := append(peers.all(), a.self) // a clone may run at this node's address, or at its former one
+	var mu sync.Mutex                      // guards silent
+	silent := map[string]bool{}            // the other members that have not answered
+	for _, s := range peers.configuration() {
+		if id := string(s.ID); id == a.self.ID {
+			targets = append(targets, peer{id, string(s.Address)})
+		} else {
+			silent[id] = true
 		}
 	}
-	forEach(targets, func(p peer) {
+	peers.visit(asking, targets, func(p peer) {
 		l, err := links.Get(asking, p.Address, p.ID)
 		if err != nil {
 			return

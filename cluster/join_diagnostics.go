@@ -34,6 +34,7 @@ type joinDiagnostics struct {
 	dir     *storage.Dir
 	port    *transport.Port
 	members *members
+	peers   *peerList
 	watch   *leaderWatch
 	// failure returns the error of the last attempt to form or join a cluster; nil if there is
 	// none.
@@ -57,7 +58,7 @@ func (e *joinDiagnostics) run() {
 		since = time.Now()
 		var reasons []string
 		if stage.in {
-			reasons = e.unreachableFor(e.otherAddresses())
+			reasons = e.unreachableFor(e.peers.distinct())
 			checked = true
 		} else {
 			reasons = e.obstacles()
@@ -93,40 +94,38 @@ func (e *joinDiagnostics) stage() joinStage {
 	return s
 }
 
-// otherAddresses returns the other nodes in raft's configuration and in [Options].Join.
-func (e *joinDiagnostics) otherAddresses() []peer {
-	var others []peer
-	for _, s := range e.members.servers() {
-		if string(s.ID) != e.self.ID {
-			others = append(others, peer{string(s.ID), string(e.members.currentAddress(s.ID, s.Address))})
-		}
-	}
-	for _, a := range e.opts.Join {
-		known := slices.ContainsFunc(others, func(p peer) bool { return p.Address == a })
-		if !known && a != e.self.Address {
-			others = append(others, peer{"", a})
-		}
-	}
-	return others
-}
-
 // obstacles returns the reasons why this node has no leader, each with advice.
 func (e *joinDiagnostics) obstacles() []string {
-	others := e.otherAddresses()
+	others := e.peers.distinct()
 	if len(others) == 0 {
 		if e.opts.Expect == 1 || e.dir.Identity().Cluster != "" {
 			return nil // a cluster of one: raft or the disk says what is wrong
 		}
 		return []string{e.explainAlone()}
 	}
-	reasons := e.unreachableFor(others)
+	reasons := append(e.explainAwaited(), e.unreachableFor(others)...)
 	if len(reasons) > 0 {
 		return reasons
 	}
 	if err := e.failure(); err != nil {
 		return []string{strings.ReplaceAll(*err, errNotRun.Error()+": ", "")}
 	}
-	return e.mismatches(others)
+	return e.mismatches()
+}
+
+// explainAwaited returns a reason if no member answers of the cluster that this node has begun to join.
+func (e *joinDiagnostics) explainAwaited() []string {
+	awaited := awaitedCluster(e.dir.Identity())
+	if awaited == "" {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(e.ctx, healthTimeout)
+	defer cancel()
+	if _, found := wayIn(e.peers.discover(ctx)); found {
+		return nil
+	}
+	return []string{fmt.Sprintf("this node waits for cluster %s, which it has begun to join, and no member answers: "+
+		"start them, or if that cluster is gone for good, stop this node, empty %s and start it again", awaited, e.dir.Path)}
 }
 
 // explainAlone says what is wrong if all addresses of --join are the one that this node advertises.
@@ -141,17 +140,20 @@ func (e *joinDiagnostics) explainAlone() string {
 }
 
 // mismatches says why nodes that reach each other form no cluster.
-func (e *joinDiagnostics) mismatches(others []peer) []string {
-	if e.dir.Identity().Cluster != "" {
+func (e *joinDiagnostics) mismatches() []string {
+	id := e.dir.Identity()
+	if id.Cluster != "" {
 		return nil // an election is under way, which raft logs
 	}
 	ctx, cancel := context.WithTimeout(e.ctx, healthTimeout)
 	defer cancel()
 	var reasons []string
 	fresh := 1
-	for _, st := range e.members.statuses(ctx, others) {
+	for _, st := range e.peers.discover(ctx) {
 		switch {
-		case st.ID == e.self.ID || !st.fresh:
+		case isPromisedElsewhere(st, id):
+			reasons = append(reasons, fmt.Sprintf("node %s at %s waits for cluster %s: see its log", st.ID, st.Address, st.promise))
+		case !st.fresh:
 		case st.expect != uint64(e.opts.Expect):
 			reasons = append(reasons, fmt.Sprintf(
 				"node %s at %s has --expect %d, this one %d: give all nodes of a new cluster the same",

@@ -30,6 +30,9 @@ type status struct {
 	leader    peer
 }
 
+// canAdmit reports whether the node is a member that can pass a request to join on to its leader.
+func (s *status) canAdmit() bool { return s.cluster != "" && s.leader.ID != "" }
+
 func (s *status) append(b []byte) []byte {
 	for _, v := range []string{s.ID, s.Address, s.cluster, s.promise, s.leader.ID, s.leader.Address} {
 		b = transport.AppendString(b, v)

@@ -44,6 +44,7 @@ type Node struct {
 
 	guard        *incarnationGuard
 	members      *members
+	peers        *peerList
 	promises     *promises
 	bootstrapper *bootstrapper
 	watch        *leaderWatch
@@ -113,6 +114,10 @@ func (n *Node) open(ctx context.Context) (err error) {
 	n.copies = transport.NewPool(n.port, n.opts.timing.request, errorOf)
 	n.uplinks = newUplinks(n.port, n.links, n.opts.timing)
 	n.members = newMembers(n.port, n.links)
+	n.peers = &peerList{
+		self: n.self, join: n.opts.Join, dir: dir, members: n.members,
+		stored: n.disk.Configuration(), seen: map[string]string{},
+	}
 	n.watch = &leaderWatch{}
 	n.guard = &incarnationGuard{
 		self: n.self, last: n.disk.Last, opts: &n.opts, dir: dir, port: n.port,
@@ -121,12 +126,12 @@ func (n *Node) open(ctx context.Context) (err error) {
 	n.promises = &promises{dir: dir, id: n.self.ID, expect: n.opts.Expect, refused: map[string]bool{}}
 	n.bootstrapper = &bootstrapper{
 		ctx: n.ctx, self: n.self, opts: &n.opts, dir: dir, promises: n.promises, members: n.members,
-		fail: n.fail, warned: &n.port.Warned, seen: map[string]string{},
+		peers: n.peers, fail: n.fail, warned: &n.port.Warned,
 	}
 	n.responder = &responder{opts: &n.opts, view: n.LocalView, members: n.members}
 	a := &admission{
 		self: n.self, dir: dir, port: n.port, view: n.LocalView,
-		members: n.members, guard: n.guard, bootstrapper: n.bootstrapper, stored: n.disk.Configuration(),
+		members: n.members, guard: n.guard, bootstrapper: n.bootstrapper, peers: n.peers,
 	}
 	n.machine.state.Observe(func(changes []fsm.Change) {
 		n.guard.observe(changes)
@@ -138,7 +143,7 @@ func (n *Node) open(ctx context.Context) (err error) {
 		Hello: a.hello, Admit: a.admit, IsMember: a.isMember,
 		Verify: n.guard.verify, Refused: n.guard.refused, Serve: n.responder.serve,
 	})
-	if err := n.guard.introduce(n.ctx, a.stored, n.links); err != nil {
+	if err := n.guard.introduce(n.ctx, n.peers, n.links); err != nil {
 		return err
 	}
 	if err := n.startRaft(); err != nil {
@@ -334,7 +339,7 @@ func (n *Node) handlers() map[transport.RequestKind]requestHandler {
 func (n *Node) joinDiagnostics() *joinDiagnostics {
 	return &joinDiagnostics{
 		ctx: n.ctx, self: n.self, opts: &n.opts, dir: n.disk.Dir, port: n.port,
-		members: n.members, watch: n.watch, failure: n.bootstrapper.failure.Load,
+		members: n.members, peers: n.peers, watch: n.watch, failure: n.bootstrapper.failure.Load,
 	}
 }
 
@@ -368,7 +373,7 @@ func (n *Node) start() {
 			ID: n.self.ID, Name: n.opts.Name, Version: n.opts.Version, PyroAddress: n.opts.PyroAddress,
 			RaftAddress: n.self.Address, HTTPAddress: n.opts.HTTPAddress,
 		},
-		opts: &n.opts, dir: n.disk.Dir, members: n.members, watch: n.watch,
+		opts: &n.opts, dir: n.disk.Dir, members: n.members, peers: n.peers, watch: n.watch,
 		guard: n.guard, registry: n, fail: n.fail,
 	}
 	n.wg.Go(func() { a.stayKnown(n.ctx) })

@@ -168,6 +168,20 @@ func (p *promises) follow(via status) error {
 	})
 }
 
+// awaitedCluster returns the cluster that a node follows but has not joined yet, or "".  Such a node
+// forms no other cluster, since it cannot tell whether that one is gone or only down.
+func awaitedCluster(id storage.Identity) string {
+	if id.Cluster != "" || id.Promise == nil || id.Promise.Coordinator != "" {
+		return ""
+	}
+	return id.Promise.Cluster
+}
+
+// isPromisedElsewhere reports whether another node is promised to a cluster that the node id is not.
+func isPromisedElsewhere(other status, id storage.Identity) bool {
+	return other.promise != "" && (id.Promise == nil || id.Promise.Cluster != other.promise)
+}
+
 // handlePromise answers a coordinator that asks for a promise.
 func (p *promises) handlePromise(body []byte) error {
 	var req promiseRequest

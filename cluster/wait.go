@@ -40,21 +40,16 @@ func gather[K comparable, T any](items []K, f func(K) (T, error)) []T {
 	for _, item := range items {
 		set[item] = true
 	}
-	forEach(set, func(item K) {
-		if r, err := f(item); err == nil {
-			mu.Lock()
-			results = append(results, r)
-			mu.Unlock()
-		}
-	})
-	return results
-}
-
-// forEach calls f for all items at once, and returns when all calls have returned.
-func forEach[K comparable](items map[K]bool, f func(K)) {
-	var wg sync.WaitGroup
-	for item := range items {
-		wg.Go(func() { f(item) })
+	var calls sync.WaitGroup
+	for item := range set {
+		calls.Go(func() {
+			if r, err := f(item); err == nil {
+				mu.Lock()
+				results = append(results, r)
+				mu.Unlock()
+			}
+		})
 	}
-	wg.Wait()
+	calls.Wait()
+	return results
 }

@@ -90,17 +90,26 @@ func (r *Node) otherProtocol() string {
 	return ""
 }
 
-// addForming reports that none of the nodes belongs to a cluster yet.
+// WaitsForCluster is part of the condition [Forming] of a node whose cluster has vanished while it joined.
+const WaitsForCluster = " waits for cluster "
+
+// addForming reports that none of the nodes belongs to a cluster yet.  It prefers the report of a node
+// that waits for a vanished cluster, since the others only wait for that node.
 func (s *Status) addForming(rows []Node) {
+	var reports []naming.Condition
 	for _, r := range rows {
 		for _, c := range r.Conditions {
 			if c.Kind == Forming {
-				s.Problems = append(s.Problems, problemOf(c))
-				return
+				reports = append(reports, c)
 			}
 		}
 	}
-	s.addOutage("", "The cluster is still forming: no node belongs to one yet", "Start as many nodes as --expect says, and name them all in --join")
+	if len(reports) == 0 {
+		s.addOutage("", "The cluster is still forming: no node belongs to one yet", "Start as many nodes as --expect says, and name them all in --join")
+		return
+	}
+	waiting := slices.IndexFunc(reports, func(c naming.Condition) bool { return strings.Contains(c.What, WaitsForCluster) })
+	s.Problems = append(s.Problems, problemOf(reports[max(waiting, 0)]))
 }
 
 // clusters groups the nodes by who knows whom, and returns the groups that have a voter.

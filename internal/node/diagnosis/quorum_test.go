@@ -46,6 +46,10 @@ func TestQuorum(t *testing.T) {
 		"the majority is gone": {views{view(up("a", ""), down("b", "refused"), down("c", "refused"))}, -1, "No quorum: 1 of 3", 4, true},
 		"found by the leader":  {views{found(view(up("b", "a"), up("a", "a"), up("c", "a")), naming.Condition{Kind: "of a later version", Node: "a", What: "stuck"})}, 1, "stuck", 1, false},
 		"a warning":            {views{found(view(up("a", "a")), naming.Condition{Kind: WrongClock, Node: "a", Warning: true})}, 0, "", 0, false},
+		"a vanished cluster": {views{
+			found(view(fresh("a")), naming.Condition{Kind: Forming, Node: "a", What: "2 of 3"}),
+			found(view(fresh("b")), naming.Condition{Kind: Forming, Node: "b", What: "b waits for cluster c-1"}),
+		}, -1, "b waits for cluster c-1", 1, false},
 	} {
 		s := Judge(Merge(row.views))
 		if s.MayFail != row.mayFail || len(s.Problems) != row.problems || row.problems > 0 && !strings.HasPrefix(s.Problems[0].What, row.first) {

@@ -260,6 +260,7 @@ func TestConditions(t *testing.T) {
 		says  string
 	}{
 		"forming":                        {func(n *fakeNode) { n.formation = cluster.Formation{Forming: true, Found: 2, Expected: 3} }, diagnosis.Forming, 0, "2 of 3 expected nodes"},
+		"vanished cluster":               {func(n *fakeNode) { n.formation = cluster.Formation{Forming: true, Expected: 3, Awaited: "c-1"} }, diagnosis.Forming, 0, "n1 waits for cluster c-1"},
 		"joining":                        {func(n *fakeNode) { n.formation.Forming = true }, diagnosis.Forming, 0, "n1 has not joined"},
 		"another cluster":                {func(n *fakeNode) { n.formation.Foreign = []string{"h:9092"} }, diagnosis.ForeignCluster, 0, "h:9092"},
 		"a hung disk":                    {func(n *fakeNode) { n.hang = make(chan struct{}) }, diagnosis.ChecksStalled, staleAfter, "n1"},

@@ -63,6 +63,11 @@ func (c *checker) checkClocks(v *fsm.View) {
 // formationConditions returns what keeps the nodes of --join from being one cluster.
 func formationConditions(node string, f *cluster.Formation) []naming.Condition {
 	switch {
+	case f.Awaited != "":
+		return []naming.Condition{{
+			Kind: diagnosis.Forming, What: node + diagnosis.WaitsForCluster + f.Awaited + ", which it has begun to join, and no member answers",
+			Do: fmt.Sprintf("Start that cluster's nodes.  If it is gone for good, stop %s, empty its data directory, and start it again", node),
+		}}
 	case f.Forming && f.Expected > 0:
 		return []naming.Condition{{
 			Kind: diagnosis.Forming, What: fmt.Sprintf("The cluster is still forming: %d of %d expected nodes", min(f.Found, f.Expected), f.Expected),
