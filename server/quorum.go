@@ -19,6 +19,9 @@ const (
 	// dnsCacheTime is how long clients may still get the old address of a node that has moved.  The DNS of
 	// Kubernetes caches for 30 s, and takes a moment to learn of a new pod.
 	dnsCacheTime = 35 * time.Second
+	// replacementGap is how long the leader may take to add a node with a new disk, after it has removed
+	// the old one.
+	replacementGap = 3 * time.Second
 )
 
 // awaitQuorum delays a shutdown while the quorum depends on this node, for at most
@@ -33,7 +36,7 @@ func (n *Node) awaitQuorum(ctx context.Context) {
 	defer context.AfterFunc(n.aborted, cancel)()
 	defer n.setStage(stageStopping)
 	raft := n.raft.Load()
-	needed := func() bool { return quorumNeeds(raft.ID(), raft.Health(ctx)) }
+	needed := func() bool { return quorumNeeds(raft.ID(), settledHealth(ctx, raft.Health)) }
 	if !needed() {
 		return
 	}
@@ -59,8 +62,20 @@ func (n *Node) awaitQuorum(ctx context.Context) {
 	n.log.Warn("the shutdown continues, although the other nodes have no quorum")
 }
 
+// settledHealth returns the health of all members.  A cluster of three has two members for a moment
+// while a disk is replaced, and would pass for one that never waits.  So two must stay two for a while.
+func settledHealth(ctx context.Context, health func(context.Context) []cluster.Health) []cluster.Health {
+	nodes := health(ctx)
+	settled := time.Now().Add(replacementGap)
+	for len(nodes) == 2 && time.Now().Before(settled) && deadline.Sleep(ctx, quorumPoll) {
+		nodes = health(ctx)
+	}
+	return nodes
+}
+
 // quorumNeeds reports whether the node self should keep running for the sake of the quorum.  It need
-// not in a cluster that can never spare a node, or whose running nodes were all told to stop.
+// not in a cluster that can never spare a node, or whose running nodes were all told to stop.  A
+// nonvoter counts for both, since it is about to vote, as when it fills a new disk.
 //
 // A node that has just moved does not count yet.  Otherwise a rolling update could replace all nodes
 // before a client has learned the new address of any.
@@ -68,12 +83,11 @@ func quorumNeeds(self string, nodes []cluster.Health) bool {
 	var votes bool
 	var voters, alive, stopping, working int // voters includes self; the other counts do not
 	for _, h := range nodes {
-		if !h.Voter {
-			continue
+		if h.Voter {
+			voters++
 		}
-		voters++
 		if h.ID == self {
-			votes = true
+			votes = h.Voter
 			continue
 		}
 		if h.Alive {
@@ -83,10 +97,10 @@ func quorumNeeds(self string, nodes []cluster.Health) bool {
 			stopping++
 		}
 		isDrained := h.Follows != "" && strings.HasPrefix(h.Reason, diagnosis.Drained)
-		if (h.Ready || isDrained) && time.Since(h.MovedAt) >= dnsCacheTime {
+		if h.Voter && (h.Ready || isDrained) && time.Since(h.MovedAt) >= dnsCacheTime {
 			working++
 		}
 	}
 	allStop := alive > 0 && stopping == alive
-	return votes && voters > 2 && working <= voters/2 && !allStop
+	return votes && len(nodes) > 2 && working <= voters/2 && !allStop
 }

@@ -1,7 +1,9 @@
 package server
 
 import (
+	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster"
@@ -24,6 +26,7 @@ func TestQuorumNeeds(t *testing.T) {
 		"": false, "r": false, "rr": false, "rd": false, "rw": false, "rrr-": false, "ss": false, "w-": false,
 		"r-": true, "ru": true, "rs": true, "rn-": true, "rr-": true, "rrs-": true, "--": true,
 		"rm": true, "ro": false, "rrrm": false, "rrmm": true,
+		"rn": true, "wn": true, "n": false, "rrn": false, "rrrn": false,
 	} {
 		nodes := make([]cluster.Health, 1)
 		nodes[0].ID, nodes[0].Voter = "self", true
@@ -35,5 +38,23 @@ func TestQuorumNeeds(t *testing.T) {
 		if got := quorumNeeds("self", nodes); got != want {
 			t.Errorf("others %q: got %t, want %t", others, got, want)
 		}
+	}
+}
+
+// The leader removes the node of an old disk before it adds that of the new one.
+func TestHealthSettlesDuringReplacement(t *testing.T) {
+	for addedAfter, want := range map[time.Duration]int{0: 3, time.Second: 3, time.Hour: 2} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			nodes := settledHealth(t.Context(), func(context.Context) []cluster.Health {
+				if time.Since(began) < addedAfter {
+					return make([]cluster.Health, 2)
+				}
+				return make([]cluster.Health, 3)
+			})
+			if took := time.Since(began); len(nodes) != want || took > min(addedAfter, replacementGap) {
+				t.Errorf("a third node after %v: got %d nodes after %v, want %d", addedAfter, len(nodes), took, want)
+			}
+		})
 	}
 }
