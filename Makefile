@@ -103,7 +103,7 @@ clean: ## remove what the other targets made
 
 ##@ Slower tests: the stages of .ci/run and of "make before-release"
 
-STAGES = test-race test-long test-faults test-power test-stopping test-gray test-stalls api released-guides test-upgrade test-million \
+STAGES = test-race test-long test-faults test-power test-stopping test-gray test-events test-stalls api released-guides test-upgrade test-million \
   test-slow-path test-pythons test-applications test-postgres test-examples test-suites test-java test-page \
   test-localhost6 test-machines test-tools test-install test-deb lint-workflows cross test-macos test-windows
 
@@ -174,6 +174,10 @@ test-gray: venv ## how often each kind of client waits for a node that is half a
 	@command -v strace >/dev/null || { apt-get update -q && DEBIAN_FRONTEND=noninteractive apt-get install -qy --no-install-recommends strace; }
 	scripts/in-memory.sh env $(GO) test $(TESTFLAGS) -run TestGrayFailures ./internal/e2e/simulation -simulate.gray
 	scripts/in-memory.sh $(NAMESPACE) --net go test -tags conformance -count=1 -timeout 20m -run TestGrayFailures ./internal/e2e/conformance -conformance.machines
+
+.PHONY: test-events
+test-events: venv ## what each kind of event client loses and doubles in each situation, Linux with iproute2 (EVENTS='-run TestEvents/cut -v')
+	scripts/in-memory.sh $(NAMESPACE) --net env $(GO) test -tags conformance -count=1 -timeout 20m -parallel 4 -run TestEvents ./internal/e2e/conformance -conformance.machines $(EVENTS)
 
 .PHONY: test-stalls
 test-stalls: venv ## each kind of call and connection while a live server falls behind, three minutes (SEED=1 STALLS='-run /stock -v')

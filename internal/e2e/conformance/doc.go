@@ -6,6 +6,7 @@
 //	make test-conformance CONFORMANCE=-conformance.mtls
 //	make test-stopping
 //	make test-gray
+//	make test-events EVENTS='-v -run TestEvents/restored'
 //
 // A row is a situation, written once, that names its rule and the kinds to which it applies.  It gets
 // a testbed: servers of one kind under a name of their own, and one client of each kind.  Testbeds mostly
@@ -14,4 +15,8 @@
 // The servers run the test service, which exists in Go (service) and in Python (testdata/service.py).
 // It records each execution in a journal outside its state, so a row can compare what a client was
 // told, what ran, and what the object kept.
+//
+// Events have a table of their own, in events_test.go: situations × kinds of event client.  All kinds
+// share the cluster of a situation.  Each has a cell there, which is a topic with the client at one end,
+// the test at the other, and a ledger of what was published and what arrived.
 package conformance

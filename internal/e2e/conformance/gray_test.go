@@ -93,7 +93,8 @@ func TestGrayFailures(t *testing.T) {
 			addresses = addresses[perCluster:]
 			t.Run(f.name+"-"+role, func(t *testing.T) {
 				t.Parallel()
-				n := startNodesOn(t, own)
+				n := nodesOn(t, own)
+				n.start(t)
 				sick := n.Index(n.admin(t, "cluster", "leader"))
 				if role == "follower" {
 					sick = (sick + 1) % n.Size()
@@ -104,13 +105,12 @@ func TestGrayFailures(t *testing.T) {
 	}
 }
 
-func startNodesOn(t *testing.T, addresses []string) *nodes {
-	n := &nodes{serverHost: ownAddress, Cluster: spawn.Cluster{
+// nodesOn returns nodes that have machines of their own, and are not started yet.
+func nodesOn(t *testing.T, addresses []string) *nodes {
+	return &nodes{serverHost: ownAddress, Cluster: spawn.Cluster{
 		Program: e2e.Program(t), Dir: t.TempDir(), Profile: "default", Flags: []string{"--insecure"},
 		Machines: addresses, Command: machines.Command,
 	}}
-	n.start(t)
-	return n
 }
 
 func checkGrayFailure(t *testing.T, w *testbed, sick int, inject func(*testing.T, *testbed, int)) {

@@ -9,6 +9,7 @@ import os
 import sys
 import threading
 
+import event_clients
 import operations
 import Pyro5.api
 import Pyro5.errors
@@ -68,6 +69,10 @@ def call_stock(call):
             idle_stock_proxies.append(proxy)
 
 
+def call_events(call):
+    return event_clients.run(on_loop, call["client"], *call["args"])
+
+
 def outcome_of(error):
     if isinstance(error, pc.NotExecuted):
         return "not executed"
@@ -79,6 +84,8 @@ def outcome_of(error):
 def answer(call):
     try:
         client = {"blocking": call_blocking, "asyncio": call_asyncio, "stock": call_stock}[call["client"]]
+        if call["method"] == "events":
+            client = call_events
         reply = {"outcome": "ok", "value": client(call)}
     except BaseException as error:  # noqa: BLE001 - every failure is an outcome
         reply = {"outcome": outcome_of(error), "error": f"{type(error).__name__}: {error}"}
