@@ -84,8 +84,12 @@ func stepArg(v any) (fsm.Command, error) {
 	if err != nil {
 		return fsm.Command{}, err
 	}
-	want := map[any]int{"register": 4, "remove": 2, "set_metadata": 3}
-	if len(parts) == 0 || python.CheckHashable(parts[0]) != nil || len(parts) != want[parts[0]] {
+	var method string
+	if len(parts) > 0 {
+		method, _ = parts[0].(string)
+	}
+	want := map[string]int{"register": 4, "remove": 2, "set_metadata": 3}
+	if len(parts) == 0 || len(parts) != want[method] {
 		return fsm.Command{}, python.ValueError.New(
 			"a step is %v, want register with a name, a URI and metadata, remove with a name, or set_metadata with a name and metadata", v)
 	}
@@ -95,11 +99,11 @@ func stepArg(v any) (fsm.Command, error) {
 		return fsm.Command{}, err
 	case name == protocol.ObjectID:
 		return fsm.Command{}, alreadyRegistered(name)
-	case parts[0] == "remove":
+	case method == "remove":
 		return fsm.Command{Kind: fsm.KindRemove, Names: []string{name}}, nil
 	}
 	c := fsm.Command{Kind: fsm.KindSetTags, Name: name}
-	if parts[0] == "register" {
+	if method == "register" {
 		c.Kind = fsm.KindRegister
 		if c.URI, err = uriArg(parts[2]); err != nil {
 			return c, err

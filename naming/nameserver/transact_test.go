@@ -15,7 +15,7 @@ func TestTransactArguments(t *testing.T) {
 		{1, []any{}}, {[]any{1}, []any{}}, {[]any{[]any{"name", "a"}}, []any{}}, {[]any{[]any{"x", "a", 1}}, []any{}}, {[]any{[]any{"name", 1, 1}}, []any{}},
 		{[]any{[]any{"name", "a", -1}}, []any{}}, {[]any{}, []any{[]any{}}}, {[]any{}, []any{[]any{[]any{}}}}, {[]any{}, []any{[]any{"register", "a"}}},
 		{[]any{}, []any{[]any{"remove", 1}}}, {[]any{}, []any{[]any{"remove", protocol.ObjectID}}}, {[]any{}, []any{[]any{"register", "a", 1, nil}}},
-		{[]any{}, []any{[]any{"register", "a", uriA, 1}}}, {[]any{}, []any{}, 1},
+		{[]any{}, []any{[]any{"register", "a", uriA, 1}}}, {[]any{}, []any{}, 1}, {[]any{}, []any{[]any{python.Tuple{"remove"}, "a"}}},
 	} {
 		if _, err := s.call(t, "transact", args...); !errors.Is(err, python.ValueError) && !errors.Is(err, python.TypeError) && !errors.Is(err, python.NamingError) {
 			t.Errorf("transact%v: got %v, want a ValueError or TypeError", args, err)
