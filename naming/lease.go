@@ -176,6 +176,7 @@ type renewer struct {
 	mu     sync.Mutex // guards what follows, and the fields of leases that say so
 	leases map[string]*Lease
 	next   time.Time     // when to renew next
+	round  uint64        // counts the renewals that have begun
 	sooner chan struct{} // size 1; tells run that next is earlier than it was
 	stop   context.CancelFunc
 	done   chan struct{} // closed when run returns; nil before it starts
@@ -285,9 +286,12 @@ func (r *renewer) checkSleep() {
 	}
 }
 
-// run renews all leases periodically, until ctx ends.
+// run renews all leases periodically, until ctx ends.  Renewals may overlap, because a new short lease
+// would be lost behind the renewal of long ones, which waits for a slow node.
 func (r *renewer) run(ctx context.Context) {
 	defer close(r.done)
+	var renewals sync.WaitGroup
+	defer renewals.Wait()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
@@ -299,32 +303,47 @@ func (r *renewer) run(ctx context.Context) {
 			return
 		case <-r.sooner:
 		case <-timer.C:
-			r.renew(ctx)
+			if due := r.plan(); len(due.ids) > 0 {
+				renewals.Go(func() { r.renew(ctx, due) })
+			}
 		}
 	}
 }
 
-// renew renews all leases once.
-func (r *renewer) renew(ctx context.Context) {
+// renewal is one request that renews leases.
+type renewal struct {
+	round    uint64
+	ids      []string
+	shortest time.Duration // the shortest TTL of the leases
+}
+
+// plan returns a renewal of all leases, and sets the time of the next one.
+func (r *renewer) plan() renewal {
 	r.mu.Lock()
-	ids := slices.Collect(maps.Keys(r.leases))
-	shortest := protocol.MaxTTL
+	defer r.mu.Unlock()
+	r.round++
+	due := renewal{round: r.round, ids: slices.Collect(maps.Keys(r.leases)), shortest: protocol.MaxTTL}
 	for _, l := range r.leases {
-		shortest = min(shortest, l.ttl)
+		due.shortest = min(due.shortest, l.ttl)
 	}
-	r.next = time.Now().Add(shortest / 3)
-	r.mu.Unlock()
-	if len(ids) == 0 {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, min(shortest/3, renewTimeout))
+	r.next = time.Now().Add(due.shortest / 3)
+	return due
+}
+
+// renew sends a renewal, and records its outcome.
+func (r *renewer) renew(ctx context.Context, due renewal) {
+	ctx, cancel := context.WithTimeout(ctx, min(due.shortest/3, renewTimeout))
 	defer cancel()
 	sent := r.now()
-	gone, err := r.send(ctx, ids)
+	gone, err := r.send(ctx, due.ids)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if err != nil {
-		r.next = time.Now().Add(shortest / 30)
+		// Only the latest renewal is retried, or the requests would multiply during an outage.
+		retry := time.Now().Add(due.shortest / 30)
+		if due.round == r.round && retry.Before(r.next) {
+			r.renewAtLocked(retry)
+		}
 		return
 	}
 	for _, id := range gone {
@@ -332,9 +351,14 @@ func (r *renewer) renew(ctx context.Context) {
 			r.endLocked(l)
 		}
 	}
-	for _, id := range ids {
-		if l, ok := r.leases[id]; ok {
-			l.until = sent.add(l.ttl - l.ttl/10)
+	for _, id := range due.ids {
+		l, ok := r.leases[id]
+		if !ok {
+			continue
+		}
+		until := sent.add(l.ttl - l.ttl/10)
+		if until.sub(l.until) > 0 { // a later renewal may have overtaken this one
+			l.until = until
 			l.expiry.Reset(l.until.sub(r.now()))
 		}
 	}

@@ -304,3 +304,32 @@ func TestTimeLeft(t *testing.T) {
 		t.Errorf("a name server without the method: got %v, %v, want %v", left, err, ErrOldNodes)
 	}
 }
+
+// The renewal of a long lease may wait for a slow node.  A short lease that begins meanwhile must not
+// wait with it, and the late outcome must not delay or shorten anything.
+func TestSlowRenewalCostsNoOtherLease(t *testing.T) {
+	t.Parallel()
+	for _, outcome := range []error{nil, namingtest.ErrDown} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRenewer(func(_ context.Context, ids []string) ([]string, error) {
+				if len(ids) > 1 {
+					return nil, nil
+				}
+				time.Sleep(4 * time.Second)
+				return nil, outcome
+			})
+			defer r.close()
+			long := leaseOf(t, r, "long", time.Minute)
+			time.Sleep(20*time.Second + 100*time.Millisecond)
+			short := leaseOf(t, r, "short", MinTTL)
+			time.Sleep(3950 * time.Millisecond)
+			if left := long.Left(); left < 53*time.Second {
+				t.Errorf("after the outcome %v, the long lease has %v left, want the time of its latest renewal", outcome, left)
+			}
+			time.Sleep(time.Minute)
+			if isLost(long) || isLost(short) {
+				t.Errorf("after the outcome %v: long lost %t, short lost %t", outcome, isLost(long), isLost(short))
+			}
+		})
+	}
+}

@@ -45,11 +45,15 @@ class Grant:
     def __init__(self, renewer: Renewer, id: str, ttl: float, on_lost: Callable[[], None]) -> None:
         self.renewer, self.id, self.ttl, self.on_lost = renewer, id, ttl, on_lost
         self.renewed = _now()
+        self.is_being_renewed = False
         self.outlasts_outage = False
         """Whether failed renewals leave the lease alive. A lock must not set this: its holder has to stop in time."""
 
     def time_left(self) -> float:
         return max(self.renewed + _TRUSTED * self.ttl - _now(), 0.0)
+
+    def next_renewal(self) -> float:
+        return self.renewed + self.ttl / 3
 
     def is_overdue(self) -> bool:
         return not self.outlasts_outage and not self.time_left()
@@ -71,6 +75,7 @@ class Renewer:
         self.client = client
         self._renewal = SingleTask(client.runtime.spawn_for_leases, "lease renewal")
         self._expiry = SingleTask(client.runtime.spawn_for_leases, "lease expiry")
+        self._is_renewal_busy = False
 
     def __contains__(self, grant: Grant) -> bool:
         notice_fork()
@@ -148,35 +153,57 @@ class Renewer:
             for grant in grants:
                 if grant.is_overdue():
                     self._lose(grant, "it was not renewed in time")
+            if self._is_renewal_busy:
+                self._renew_latecomers()
             times_left = [grant.time_left() for grant in grants if not grant.outlasts_outage]
             await self._replan_expiry.wait(min([_WAKE_CHECK, *times_left]))
+
+    def _renew_latecomers(self) -> None:
+        """Renew the leases that no running renewal covers. A short one would be lost while that waits for a node."""
+        uncovered = [grant for grant in self._grants.copy().values() if not grant.is_being_renewed]
+        if any(grant.next_renewal() <= _now() for grant in uncovered):
+            with contextlib.suppress(RuntimeError):  # If no thread can start, they wait for the regular renewal.
+                self.client.runtime.spawn_for_leases(self._renew_once(uncovered), "renewal of new leases")
 
     async def _renew(self) -> None:
         while True:
             self._replan_renewal.clear()
-            grants = self._grants.copy().values()
+            grants = list(self._grants.copy().values())
             if not grants:
                 return
-            sent = _now()
-            due = min(grant.renewed + grant.ttl / 3 for grant in grants)
-            if sent < due:
-                await self._replan_renewal.wait(min(due - sent, _WAKE_CHECK))
+            pause = min(grant.next_renewal() for grant in grants) - _now()
+            if pause > 0:
+                await self._replan_renewal.wait(min(pause, _WAKE_CHECK))
                 continue
-            ttl = min(grant.ttl for grant in grants)
+            self._is_renewal_busy = True
             try:
-                ids = [grant.id for grant in grants]
-                ended = set(await self.client.read("renew", ids, timeout=min(ttl / 3, 5), attempt=min(ttl / 6, 1)))
-            except Closed:
-                raise
-            except Exception as error:  # noqa: BLE001 (an ACL or a secret may be corrected in time, too)
-                log.info("leases were not renewed: %s", error)
-                await self.client.runtime.sleep(min(ttl / 30, 1))
-                continue
+                await self._renew_once(grants)
+            finally:
+                self._is_renewal_busy = False
+
+    async def _renew_once(self, grants: list[Grant]) -> None:
+        """Send one renewal, and pause if it fails."""
+        for grant in grants:
+            grant.is_being_renewed = True
+        sent = _now()
+        ttl = min(grant.ttl for grant in grants)
+        try:
+            ids = [grant.id for grant in grants]
+            ended = set(await self.client.read("renew", ids, timeout=min(ttl / 3, 5), attempt=min(ttl / 6, 1)))
+        except Closed:
+            raise
+        except Exception as error:  # noqa: BLE001 (an ACL or a secret may be corrected in time, too)
+            log.info("leases were not renewed: %s", error)
+            await self.client.runtime.sleep(min(ttl / 30, 1))
+        else:
             for grant in grants:
                 if grant.id in ended:
                     self._lose(grant, "it has expired or was revoked")
                 elif not grant.is_overdue():  # a lease that was seen as lost stays lost
-                    grant.renewed = sent
+                    grant.renewed = max(grant.renewed, sent)
+        finally:
+            for grant in grants:
+                grant.is_being_renewed = False
 
 
 class BaseLease(Generic[E]):
