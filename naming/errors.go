@@ -36,8 +36,8 @@ var (
 	// ErrUnknownNode is returned for an id or name that no node has.  Implementations of
 	// [nameserver.Admin] wrap it.
 	ErrUnknownNode = protocol.ErrUnknownNode
-	// ErrForgotten is returned for a revision that has been compacted out of the history.  Read the
-	// current state, and watch from its revision.
+	// ErrForgotten is returned for a revision that has been compacted out of the history, or is from
+	// before the cluster was restored or set up anew.  Read the current state, and watch from its revision.
 	ErrForgotten = errors.New("naming: these changes are forgotten")
 )
 

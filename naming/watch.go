@@ -1,8 +1,10 @@
 package naming
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"iter"
 	"log/slog"
 	"time"
@@ -10,6 +12,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/errcode"
 	"github.com/pyro-cluster/pyro-cluster/internal/wait/deadline"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
@@ -63,8 +66,8 @@ func (o *WatchOptions) check() error {
 
 // Watch yields the changes that opts selects as they happen, in order and exactly once.  When a
 // node fails, the watch resumes at another.  If all nodes stop answering, it logs that and waits.
-// It ends with ctx or with an error: [ErrForgotten] if the history no longer has the changes, or a
-// *failover.CallError if no node ever answered.
+// It ends with ctx or with an error: [ErrForgotten] if the history no longer has the changes or the
+// cluster was restored or set up anew, or a *failover.CallError if no node ever answered.
 //
 // To follow a set of names, call [Client.Revision], read the names, and watch from that revision.
 func (c *Client) Watch(ctx context.Context, opts WatchOptions) iter.Seq2[Change, error] {
@@ -73,15 +76,15 @@ func (c *Client) Watch(ctx context.Context, opts WatchOptions) iter.Seq2[Change,
 			yield(Change{}, err)
 			return
 		}
-		after, err := opts.After, error(nil)
-		if after == 0 {
-			after, err = c.Revision(ctx)
+		w, err := watch{client: c, opts: opts, after: opts.After}, error(nil)
+		if w.after == 0 {
+			w.after, err = c.Revision(ctx)
 		}
 		answered, silent := opts.After == 0 && err == nil, false
 		for {
-			var a protocol.ChangesReply
+			var changes []protocol.ChangeRecord
 			if err == nil {
-				a, err = c.changes(ctx, &opts, after, protocol.WatchWait)
+				changes, err = w.poll(ctx)
 			}
 			if ctx.Err() != nil {
 				return
@@ -99,13 +102,52 @@ func (c *Client) Watch(ctx context.Context, opts WatchOptions) iter.Seq2[Change,
 				return
 			}
 			answered, silent = true, false
-			for _, change := range a.Changes {
+			for _, change := range changes {
 				if !yield(newChange(&change), nil) {
 					return
 				}
 			}
-			after = a.Revision
 		}
+	}
+}
+
+// watch is the position of a running [Client.Watch].
+type watch struct {
+	client    *Client
+	opts      WatchOptions
+	after     uint64
+	cluster   string // id of the cluster that after belongs to; empty until a node has named it
+	hasPolled bool
+}
+
+// poll returns the next changes, and moves the position past them.
+func (w *watch) poll(ctx context.Context) ([]protocol.ChangeRecord, error) {
+	wait := protocol.WatchWait
+	if !w.hasPolled {
+		wait = 0 // The watch must learn the cluster's id before another cluster can take its place.
+	}
+	reply, err := w.client.changes(ctx, &w.opts, w.after, wait)
+	if err != nil {
+		return nil, err
+	}
+	w.cluster = cmp.Or(w.cluster, reply.Cluster)
+	if reply.Cluster != "" && reply.Cluster != w.cluster {
+		return nil, fmt.Errorf("%w: %w", ErrForgotten, errcode.HistoryCompacted.New("the cluster was restored or set up anew"))
+	}
+	mayBeAhead := !w.hasPolled && reply.Revision == w.opts.After
+	if mayBeAhead {
+		w.warnIfAhead(ctx)
+	}
+	w.after, w.hasPolled = reply.Revision, true
+	return reply.Changes, nil
+}
+
+// warnIfAhead logs a position that is still to come.  It is no error, since a program may mean to wait for it.
+func (w *watch) warnIfAhead(ctx context.Context) {
+	latest, err := w.client.Revision(ctx)
+	if err == nil && latest < w.after {
+		w.client.opts.Logger.Warn("a watch skips all changes up to a revision that the cluster has not reached, and that may be from an earlier cluster",
+			slog.Uint64("after", w.after), slog.Uint64("latest", latest))
 	}
 }
 

@@ -69,7 +69,7 @@ func (s *Server) changes(ctx context.Context, args []any) (any, error) {
 			return nil, err
 		}
 		if len(changes) > 0 || quiet {
-			return &protocol.ChangesReply{Revision: revision, Changes: changes}, nil
+			return &protocol.ChangesReply{Revision: revision, Changes: changes, Cluster: v.ClusterID()}, nil
 		}
 		after = revision
 	}

@@ -12,6 +12,7 @@ import (
 type ChangesReply struct {
 	Revision uint64
 	Changes  []ChangeRecord
+	Cluster  string // id of the cluster that the revisions belong to; empty from nodes of release 0.7 and earlier
 }
 
 // ChangeRecord is a naming.Change on the wire.
@@ -34,6 +35,8 @@ func (a *ChangesReply) Read(d *expose.Decoder) {
 		switch d.String() {
 		case "revision":
 			a.Revision = d.Uint64()
+		case "cluster":
+			a.Cluster = d.String()
 		case "changes":
 			a.Changes = make([]ChangeRecord, d.List())
 			for i := range a.Changes {
@@ -85,12 +88,12 @@ func (a *ChangesReply) MarshalPython() (any, error) {
 			{Key: "member", Value: r.Member}, {Key: "reason", Value: r.Reason}, {Key: "actor", Value: r.Actor},
 		}
 	}
-	return python.Dict{{Key: "revision", Value: a.Revision}, {Key: "changes", Value: changes}}, nil
+	return python.Dict{{Key: "revision", Value: a.Revision}, {Key: "changes", Value: changes}, {Key: "cluster", Value: a.Cluster}}, nil
 }
 
 // WriteMsgpack implements [python.MsgpackMarshaler].
 func (a *ChangesReply) WriteMsgpack(w *python.MsgpackWriter) {
-	w.Dict(2)
+	w.Dict(3)
 	w.Text("revision")
 	w.Uint(a.Revision)
 	w.Text("changes")
@@ -114,6 +117,8 @@ func (a *ChangesReply) WriteMsgpack(w *python.MsgpackWriter) {
 			w.Text(text.value)
 		}
 	}
+	w.Text("cluster")
+	w.Text(a.Cluster)
 }
 
 // RecordOf converts a change of the state machine.  The action is empty if the change is not about

@@ -5,7 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 
+from Pyro5.errors import NamingError
+
 from .._client._core import Client
+from .._io._runtime import log
 from ._stream import Source
 
 _LIST_TIMEOUT = 5.0  # Seconds per node. A list comes in one message, and may be long.
@@ -62,13 +65,41 @@ class Watch(Source[Change]):
         super().__init__(client, "the watch")
         self._filters = (name, prefix, tag)
         self._after = after
+        self._may_be_ahead = bool(after)
+        self._cluster_id: str | None = None  # the cluster to which `_after` belongs, once a node has named it
 
     async def _open(self) -> None:
         if self._after is None:
             self._after = await self.client.read("revision")
+            # This learns the cluster's id. By the program's first read, another cluster may have taken its place.
+            await self._poll(0.0, self.client.timeout)
+
+    async def _warn_if_ahead(self, timeout: float) -> None:
+        """Log a position that is still to come. It is no error, since a program may mean to wait for it."""
+        latest = await self.client.read("revision", timeout=timeout)
+        if latest < self._after:
+            log.warning(
+                "the watch skips all changes up to revision %s, which the cluster has not reached, "
+                "and which may be from an earlier cluster: the latest is %s",
+                self._after,
+                latest,
+            )
+
+    def _check_cluster(self, cluster_id: str | None) -> None:
+        """Raise if an answer is from another cluster. Nodes of release 0.7 and earlier name none."""
+        self._cluster_id = self._cluster_id or cluster_id
+        if cluster_id and cluster_id != self._cluster_id:
+            error = NamingError("the history does not go back that far: the cluster was restored or set up anew")
+            # Mark the error as remote, like an answer of the nodes, so that no served method forwards it as its own.
+            error._pyroTraceback = []
+            raise error
 
     async def _poll(self, wait: float, timeout: float) -> None:
         answer = await self.client.read("changes", self._after, *self._filters, wait, wait=wait, timeout=timeout)
+        self._check_cluster(answer.get("cluster"))
+        if self._may_be_ahead and answer["revision"] == self._after:
+            await self._warn_if_ahead(timeout)
+        self._may_be_ahead = False
         self.items += [
             Change(
                 c["revision"],
