@@ -26,8 +26,9 @@ const (
 // member that joined by a tag of such a name leaves its group with it.  [Prober] and [Reaper]
 // handle all other members.
 //
-// As in Pyro5, a name counts as alive if any Pyro server answers at its address.  Names without an
-// address stay, and so do names that are registered again in the meantime.
+// As in Pyro5, a name counts as alive if its address accepts a connection, so a server may be too
+// busy to answer.  Names without an address stay, and so do names that are registered again in the
+// meantime.
 type Cleaner struct {
 	Store  Store
 	Leader Leadership        // only the leader cleans
@@ -43,7 +44,7 @@ func (c *Cleaner) Run(ctx context.Context) error {
 	run := *c
 	run.Logger = loggerOr(c.Logger)
 	if run.probe == nil {
-		run.probe = newProbeClient(c.Proxy).connect
+		run.probe = newProbeClient(c.Proxy).reach
 	}
 	if run.Every <= 0 {
 		<-ctx.Done()
@@ -97,9 +98,7 @@ func (c *Cleaner) probeAll(ctx context.Context, v *fsm.View, since map[string]ti
 	maps.DeleteFunc(since, func(at string, _ time.Time) bool { _, ok := servers[at]; return !ok })
 	var mu sync.Mutex // guards since
 	inParallel(slices.Collect(maps.Keys(servers)), func(_ int, at string) {
-		probing, cancel := context.WithTimeout(ctx, probeTimeout)
-		defer cancel()
-		result := classifyProbe(c.probe(probing, servers[at]))
+		result := classifyProbe(c.probe(ctx, servers[at]))
 		mu.Lock()
 		defer mu.Unlock()
 		_, known := since[at]

@@ -2,11 +2,13 @@ package nameserver
 
 import (
 	"context"
+	"net"
 	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/namingtest"
@@ -67,4 +69,35 @@ func TestCleaner(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A stock server of the type multiplex answers nobody during a call, but its kernel accepts connections.
+func TestCleanerKeepsBusyServer(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		store, leader := newFakeStore().Latest(t), &namingtest.Leadership{}
+		leader.Store(true)
+		for _, name := range []string{"busy", "dead", "unplugged"} {
+			store.Do(t, fsm.Command{Kind: fsm.KindRegister, Name: name, URI: "PYRO:o@" + name + ":1"})
+		}
+		dial := func(ctx context.Context, _, address string) (net.Conn, error) {
+			switch address {
+			case "busy:1":
+				unread, _ := net.Pipe()
+				return unread, nil
+			case "dead:1":
+				return nil, errRefused
+			}
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		c := Cleaner{Store: store, Leader: leader, Every: MinAutoclean, Proxy: core.ProxyOptions{Dial: dial}}
+		_ = c.Run(ctx)
+		left := slices.Collect(store.State.View().Entries(""))
+		if len(left) != 1 || left[0].Name != "busy" {
+			t.Errorf("got the names %v, want only busy", left)
+		}
+	})
 }

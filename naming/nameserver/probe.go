@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
+	"net"
 	"sync"
 	"time"
 
@@ -81,6 +82,28 @@ func (c *probeClient) connect(ctx context.Context, uri python.URI) error {
 		defer func() { _ = proxy.Close() }()
 		return proxy.Ping(ctx)
 	})
+}
+
+// reach is a probe that a busy server passes too, because an accepted connection is enough.
+func (c *probeClient) reach(ctx context.Context, uri python.URI) error {
+	dial := c.opts.Dial
+	if dial == nil {
+		dial = new(net.Dialer).DialContext
+	}
+	dialing, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	conn, err := dial(dialing, "tcp", protocol.Location(uri))
+	if err == nil {
+		_ = conn.Close() // Nothing was sent.
+		return nil
+	}
+	if classifyProbe(err) != probeNoAnswer {
+		return err
+	}
+	// Go's dialer may have spent all its time on one dead address of a host.  A proxy tries them all.
+	connecting, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	return c.connect(connecting, uri)
 }
 
 // inEitherMode calls ping with a new proxy, which ping must close or keep.  After a possible TLS
