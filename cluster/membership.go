@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 
@@ -206,7 +207,15 @@ func (t *term) checkQuorumWithout(ctx context.Context, id string) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, t.opts.timing.election)
 	defer cancel()
-	answer += len(t.members.statuses(ctx, others))
+	var missing atomic.Int64 // answers that a quorum still needs
+	missing.Store(int64(voters/2 + 1 - answer))
+	answer += len(gather(others, func(p peer) (status, error) {
+		st, err := t.members.status(ctx, p)
+		if err == nil && missing.Add(-1) == 0 {
+			cancel() // a frozen voter must not delay the removal
+		}
+		return st, err
+	}))
 	if answer <= voters/2 {
 		return fmt.Errorf("cluster: without node %s only %d of %d voters are reachable: no quorum",
 			id, answer, voters)

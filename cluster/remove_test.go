@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -146,6 +147,22 @@ func TestInterruptedRemovalOfNewNode(t *testing.T) {
 		}
 		if n, _ := v.Node(id); !n.Removed {
 			t.Errorf("the removed node: got %+v, want a tombstone", n)
+		}
+	})
+}
+
+// A client that gets no quick answer asks other nodes, which may deny it what its local node permits.
+func TestRemovalDoesNotWaitForFrozenVoter(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(t *testing.T) {
+		nodes := newQuietCluster(t, 4)
+		leader := leaderOf(t, nodes...)
+		followers := others(nodes, leader)
+		netOf(t).sim.Cut(between(followers[0], leader))
+		began := time.Now()
+		err := leader.RemoveMember(t.Context(), followers[1].ID())
+		if took := time.Since(began); err != nil || took >= calm.request/2 {
+			t.Errorf("got %v after %v, want a removal that waits for no timeout", err, took)
 		}
 	})
 }
