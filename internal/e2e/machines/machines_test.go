@@ -24,11 +24,11 @@ const (
 
 var program string
 
-// TestMain connects two machines.
+// TestMain connects the machines.
 func TestMain(m *testing.M) {
 	var err error
 	if program, err = e2e.Compile("cmd/pyro-cluster"); err == nil {
-		err = Connect(addressA, addressB)
+		err = Connect(append([]string{addressA, addressB}, dualStack...)...)
 	}
 	if err != nil {
 		fmt.Println(err)

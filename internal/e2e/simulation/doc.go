@@ -21,6 +21,11 @@
 // goroutine that outlives its node are failures as well.  A failure keeps the clients' histories, and
 // one log of all nodes and faults.
 //
+// After each schedule, "make simulate" runs a change of the cluster with the same seed: one of the
+// manual's procedures, while a member is absent or frozen.  It must finish if a quorum remains, and
+// otherwise wait or be refused.  Afterwards nobody may dial a removed node, and every quorum of the
+// voters must elect a leader.  TestChanges runs only these, and takes the same flags.
+//
 // Four further tests use the same nodes without random faults.  TestOutages crosses kinds and lengths of
 // outages with all kinds of Go programs and jobs, and TestHandover changes the member that is active in a group.
 // TestGrowth counts what each program costs in a small fleet and in one of ten times the size.

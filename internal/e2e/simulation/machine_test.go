@@ -41,8 +41,9 @@ type machine struct {
 
 	// testbed.control guards what follows.
 	store     cluster.LogStore
-	snapshots host.Simulated // only its settings of snapshots
-	movedTo   string         // where the node runs if that is not ip, which it still advertises
+	snapshots host.Simulated       // only its settings of snapshots
+	movedTo   string               // where the node runs if that is not ip, which it still advertises
+	configure func(*server.Config) // changes the usual configuration; may be nil
 	starts    int
 	holds     int // faults that keep the node down
 }
@@ -70,7 +71,7 @@ var logStores = []cluster.LogStore{cluster.LogStoreBoltDB, cluster.LogStoreWAL}
 
 func newMachine(w *testbed, number int, d dice) *machine {
 	return &machine{
-		w: w, name: fmt.Sprint("node", number), ip: fmt.Sprint("127.0.1.", number), dir: w.t.TempDir(),
+		w: w, name: fmt.Sprint("node", number), ip: ipOf(number), dir: w.t.TempDir(),
 		disk:  simdisk.New(w.t, d.Uint64(), d.between(200*time.Microsecond, 10*time.Millisecond)),
 		store: pick(d, logStores...),
 		snapshots: host.Simulated{
@@ -79,6 +80,8 @@ func newMachine(w *testbed, number int, d dice) *machine {
 		},
 	}
 }
+
+func ipOf(number int) string { return fmt.Sprint("127.0.1.", number) }
 
 func (m *machine) address(port int) string { return net.JoinHostPort(m.ip, strconv.Itoa(port)) }
 
@@ -116,6 +119,9 @@ func (m *machine) startLocked() {
 			config.Join = append(config.Join, other.address(raftPort))
 		}
 	}
+	if m.configure != nil {
+		m.configure(&config)
+	}
 	var err error
 	if p.Node, err = server.New(config); err != nil {
 		panic(err) // no fault changes the configuration
@@ -139,6 +145,22 @@ func (m *machine) startLocked() {
 	})
 }
 
+// terminate is SIGTERM.  Once the node has exited, it stays down until restart is called.
+func (m *machine) terminate() (restart func()) {
+	m.w.control.Lock()
+	defer m.w.control.Unlock()
+	m.holds++
+	m.process.Load().terminate()
+	return m.release
+}
+
+func (m *machine) exited(context.Context) error {
+	if m.process.Load() != nil {
+		return errors.New("the node still runs")
+	}
+	return nil
+}
+
 // kill is SIGKILL.  The node stays down until restart is called.
 func (m *machine) kill() (restart func()) { return m.end((*simnet.Process).Kill, func() {}) }
 
@@ -159,11 +181,14 @@ func (m *machine) end(disconnect func(*simnet.Process), whileDown func()) (resta
 		m.w.running.Go(func() { p.Close() })
 	}
 	whileDown()
-	return func() {
-		m.w.control.Lock()
-		defer m.w.control.Unlock()
-		if m.holds--; m.holds == 0 {
-			m.startLocked()
-		}
+	return m.release
+}
+
+// release starts the node, unless another fault keeps it down.
+func (m *machine) release() {
+	m.w.control.Lock()
+	defer m.w.control.Unlock()
+	if m.holds--; m.holds == 0 {
+		m.startLocked()
 	}
 }

@@ -51,9 +51,17 @@ func TestSimulation(t *testing.T) {
 		}
 		return
 	}
+	forSeeds(func(seed uint64) bool {
+		// A repeated seed hunts for one failure, and TestChanges repeats those of changes.
+		return simulate(t, seed) && (*repeat || simulateChange(t, seed))
+	})
+}
+
+// forSeeds calls run with the seeds that the flags select, until it fails or the time is over.
+func forSeeds(run func(seed uint64) (passed bool)) {
 	seed := cmp.Or(*firstSeed, 1+rand.Uint64N(1e9))
 	fmt.Println("first seed:", seed)
-	for end := time.Now().Add(*duration); simulate(t, seed) && time.Now().Before(end); {
+	for end := time.Now().Add(*duration); run(seed) && time.Now().Before(end); {
 		if !*repeat {
 			seed++
 		}

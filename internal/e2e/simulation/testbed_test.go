@@ -57,6 +57,13 @@ type testbed struct {
 
 // startTestbed returns a cluster that is ready, and stops with the test.  Its size is one of sizes.
 func startTestbed(t *testing.T, d dice, dir string, sizes ...int) *testbed {
+	w := newTestbed(t, d, dir, sizes...)
+	w.start()
+	return w
+}
+
+// newTestbed returns a cluster whose nodes have not started yet.
+func newTestbed(t *testing.T, d dice, dir string, sizes ...int) *testbed {
 	logFile, err := os.Create(filepath.Join(dir, "log.txt"))
 	if err != nil {
 		t.Fatal(err)
@@ -79,11 +86,14 @@ func startTestbed(t *testing.T, d dice, dir string, sizes ...int) *testbed {
 	t.Cleanup(w.stop)
 	w.log.Info("world", "nodes", len(w.machines), "profile", w.profile, "think", w.config.Think)
 	w.admin, w.clients = w.config.Naming(t), workload.New(t, w.config)
+	return w
+}
+
+func (w *testbed) start() {
 	for _, m := range w.machines {
 		m.kill()()
 	}
 	w.awaitReady()
-	return w
 }
 
 // clockError is what docs/clocks.md allows: a leader goes by a clock that is up to 10 s off, both when a
