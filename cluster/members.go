@@ -130,8 +130,9 @@ func (m *members) lastTerm() uint64 {
 	return max(inLog, inSnapshot)
 }
 
-// addressOf returns a node's address in the configuration, or "".
+// addressOf returns a node's address in the configuration, or "".  It waits until raft runs.
 func (m *members) addressOf(id raft.ServerID) string {
+	<-m.running
 	s, _ := m.server(string(id))
 	return string(s.Address)
 }
@@ -139,7 +140,6 @@ func (m *members) addressOf(id raft.ServerID) string {
 // currentAddress returns where to dial a node: the address that it announced, else the one in the
 // configuration, else the argument known.
 func (m *members) currentAddress(id raft.ServerID, known raft.ServerAddress) raft.ServerAddress {
-	<-m.running
 	configured := cmp.Or(raft.ServerAddress(m.addressOf(id)), known)
 	m.mu.Lock()
 	defer m.mu.Unlock()

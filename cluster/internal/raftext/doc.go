@@ -108,6 +108,9 @@
 //     one a second; heartbeats are unaffected.  TestIdleFollowerGetsLess.
 //  31. Compaction (storage.Compactor).  Raft counts entries.  We also count bytes, and use only raft's
 //     Snapshot and ReloadConfig.  TestSnapshotByBytes.
+//  32. Removed followers.  Raft sends them heartbeats until it has tried to send the last entries, after
+//     a backoff of many seconds if they are down.  We fail those heartbeats without a dial, as a network
+//     could.  TestRemovedNodeGetsNoHeartbeat.
 //
 // # Elections
 //

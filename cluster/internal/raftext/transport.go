@@ -324,6 +324,10 @@ func (t *Transport) acknowledged(id raft.ServerID, req *raft.AppendEntriesReques
 func (t *Transport) AppendEntries(id raft.ServerID, a raft.ServerAddress,
 	req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	isHeartbeat := req.PrevLogEntry == 0 && req.LeaderCommitIndex == 0 && len(req.Entries) == 0
+	if isHeartbeat && t.c.ConfiguredAddress(id) == "" {
+		// Raft ends a removed node's heartbeats only after the backoff of its last entries.
+		return fmt.Errorf("cluster: node %s has been removed", id)
+	}
 	if isHeartbeat {
 		return t.End.Heartbeat(t.c.HeartbeatTimeout, func() error { return t.appendEntries(id, a, req, resp) })
 	}

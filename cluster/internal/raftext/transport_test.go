@@ -73,7 +73,7 @@ func TestReplicationRetriesWithoutBackoff(t *testing.T) {
 		name     string
 		leads    int // how often the node still leads when it looks
 		running  int // how often the node still runs when it looks
-		moves    int // at which look the node's address changes
+		moves    int // at which attempt the node's address changes
 		ok       bool
 		attempts int
 	}{
@@ -107,7 +107,7 @@ func TestReplicationRetriesWithoutBackoff(t *testing.T) {
 				c: Config{
 					CurrentAddress: func(_ raft.ServerID, a raft.ServerAddress) raft.ServerAddress { return a },
 					ConfiguredAddress: func(raft.ServerID) string {
-						if test.moves--; test.moves > 0 {
+						if layer.attempts < test.moves {
 							return "n:1"
 						}
 						return "n:2"
@@ -127,6 +127,22 @@ func TestReplicationRetriesWithoutBackoff(t *testing.T) {
 			}
 			<-answered
 		})
+	}
+}
+
+func TestRemovedNodeGetsNoHeartbeat(t *testing.T) {
+	t.Parallel()
+	layer := &downStream{Listener: silentStream{make(chan struct{})}, up: 100}
+	transport := New(t.Context(), Config{
+		Stream: layer, Stable: raft.NewInmemStore(), Writes: new(wal.Overlap),
+		CurrentAddress:    func(_ raft.ServerID, a raft.ServerAddress) raft.ServerAddress { return a },
+		ConfiguredAddress: func(raft.ServerID) string { return "" },
+		Leads:             func(raft.ServerID) bool { return false },
+	})
+	defer transport.Close()
+	err := transport.AppendEntries("n", "n:1", &raft.AppendEntriesRequest{}, &raft.AppendEntriesResponse{})
+	if err == nil || layer.attempts > 0 {
+		t.Errorf("got %v after %d dials, want an error without a dial", err, layer.attempts)
 	}
 }
 

@@ -185,8 +185,8 @@ func (c *change) checkDials() {
 	}
 	time.Sleep(watchTime)
 	// A node now and then looks for other clusters at the addresses of Join, and opens some connections
-	// to members only when it first needs them.
-	allowed := len(c.machines)
+	// to members only when it first needs them.  Raft makes up to three late attempts to tell a node of its removal.
+	allowed := len(c.machines) + 3
 	for m := range before {
 		if got := dials(m) - before[m]; got > allowed {
 			c.must("nobody dials a removed node", fmt.Errorf("%s has dialed %d times in %v", m.name, got, watchTime))
