@@ -18,6 +18,8 @@ import (
 )
 
 const (
+	// leavingTime is how long before its end a node may lose events.  Until then a stopping node must serve.
+	leavingTime = 5 * time.Second
 	// recoveryTime is how long nodes and clients get to notice a fault, and to move on.
 	recoveryTime = 10 * time.Second
 	// arrivalTime is how long the ledger waits for an event before it counts as lost.
@@ -28,6 +30,8 @@ const (
 	callbackDoubles = 21
 	// longestPoll is how long the leader holds the poll of an idle Go worker.
 	longestPoll = 10 * time.Second
+	// forwardedWork is most of the 8 s for which a change of leader waits for a call that another node has accepted.
+	forwardedWork = 6500 * time.Millisecond
 	// smallQueue is a capacity that a short burst exceeds.
 	smallQueue = 5
 )
@@ -50,10 +54,10 @@ var eventSituations = []struct {
 	{name: "kill -9 of the leader", kinds: faultKinds, run: stopNode(syscall.SIGKILL)},
 	{name: "SIGTERM of the leader with idle workers", kinds: faultKinds, run: stopNode(syscall.SIGTERM)},
 	{name: "SIGTERM of the leader with a slow call", kinds: faultKinds, run: func(t *testing.T, b *eventTestbed) {
-		b.stopNodeInSlowCall(t, b.near)
+		b.stopNodeInSlowCall(t, b.near, longWork)
 	}},
 	{name: "SIGTERM of the leader with a forwarded slow call", kinds: eventKinds(worker), run: func(t *testing.T, b *eventTestbed) {
-		b.stopNodeInSlowCall(t, b.far)
+		b.stopNodeInSlowCall(t, b.far, forwardedWork)
 	}},
 	{name: "cut-off leader", kinds: failingOver(faultKinds), run: cutNodeOff},
 	{name: "cut-off follower", kinds: failingOver(faultKinds), nearFollows: true, run: cutNodeOff},
@@ -122,13 +126,14 @@ func stopNode(s syscall.Signal) func(*testing.T, *eventTestbed) {
 }
 
 // stopNodeInSlowCall stops the leader during a replicated call, which a stock client has sent to the node entry.
-func (b *eventTestbed) stopNodeInSlowCall(t *testing.T, entry int) {
+func (b *eventTestbed) stopNodeInSlowCall(t *testing.T, entry int, work time.Duration) {
 	object := newTestbed(t, b.nodes, pythonReplicated, 1, 0)
 	object.clients = []*client{{stockClient, object.startPythonClients(t).invoker(stockClient, b.direct[entry])}}
 	b.checkNodeFault(t, jobPause, func() {
-		wait := beginLongCall(t, object)
+		id, wait := object.clients[0].begin(generous, "write", sleep(work))
+		object.awaitStart(t, id)
 		must(t, b.nodes.End(b.near, syscall.SIGTERM))
-		object.wantAllOnce(t, wait())
+		object.wantAllOnce(t, []reply{wait()})
 	})
 }
 
@@ -142,10 +147,10 @@ func (b *eventTestbed) checkNodeFault(t *testing.T, pause time.Duration, inject 
 	b.occupyWorkers(t)
 	var fault allowance
 	b.underTraffic(func() {
-		time.Sleep(2 * time.Second)
-		fault.from = time.Now().Add(-time.Second) // the node may still hold these events
-		fault.until = time.Now().Add(recoveryTime)
+		time.Sleep(leavingTime + time.Second)
 		inject()
+		fault.from = time.Now().Add(-leavingTime)
+		fault.until = time.Now().Add(recoveryTime)
 		time.Sleep(recoveryTime)
 	})
 	b.eachCell(t, func(t *testing.T, c *cell) {
