@@ -214,7 +214,7 @@ func (f *Files) Clean(v *fsm.View) error {
 	} else if err != nil {
 		return fmt.Errorf("segments: %w", err)
 	}
-	var gone []ID
+	var gone []fsm.Write
 	for _, d := range dirs {
 		created, err := strconv.ParseUint(d.Name(), 16, 64)
 		if err != nil || created == 0 || created > v.Revision() {
@@ -222,7 +222,7 @@ func (f *Files) Clean(v *fsm.View) error {
 		}
 		t, ok := topics[created]
 		if !ok {
-			gone = append(gone, ID{Topic: created})
+			gone = append(gone, fsm.Write{Topic: created, Removed: true})
 			continue
 		}
 		sizes, err := f.sizes(created)
@@ -231,13 +231,13 @@ func (f *Files) Clean(v *fsm.View) error {
 		}
 		for segment := range sizes {
 			if _, ok := t.Segment(segment); !ok && segment <= t.Last {
-				gone = append(gone, ID{created, segment})
+				gone = append(gone, fsm.Write{Topic: created, Segment: segment, Removed: true})
 			}
 		}
 	}
-	f.writing.Lock()
-	f.removed = append(f.removed, gone...)
-	f.writing.Unlock()
+	if err := f.Write(gone); err != nil {
+		return err
+	}
 	if err := f.Delete(); err != nil {
 		return fmt.Errorf("segments: %w", err)
 	}

@@ -27,8 +27,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/wait/chanlock"
 )
 
-// Files are the segments of a node.  Only the state machine's goroutine calls Write and Compare.  All
-// other methods are safe for concurrent use.
+// Files are the segments of a node.  Only the state machine's goroutine writes events and calls
+// Compare.  All else is safe for concurrent use.
 type Files struct {
 	path     string
 	Removed  chan struct{} // has a token when there is something to do for Delete
