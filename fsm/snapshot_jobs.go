@@ -81,6 +81,9 @@ func (sr *snapshotReader) schedule() Schedule {
 	return scheduleOf(readTree(sr, count, func() (uint64, Scheduled) {
 		r = scheduledRecord{}
 		get(sr, codeScheduled, &r)
+		if r.Letter != nil {
+			sr.share.text(&r.Letter.Topic)
+		}
 		return r.number, r.Scheduled
 	}))
 }

@@ -21,6 +21,7 @@ type snapshotReader struct {
 	dec    *decoder
 	err    error
 	tags   *tagCache
+	share  *sharer
 
 	// These decoders depend on the snapshot's version.
 	codeEntry  func(coder, *Entry)
@@ -65,6 +66,7 @@ func (sr *snapshotReader) view() *View {
 	get(sr, codeHead, &h)
 	v := &View{index: h.index, revision: h.revision, clusterID: h.clusterID, time: h.time}
 	v.entries = readTree(sr, h.entries, sr.entry)
+	sr.share = newSharer(v)
 	v.groups = readTree(sr, h.groups, sr.group)
 	v.nodes = readTree(sr, h.nodes, sr.node)
 	v.sessions.byID = readTree(sr, h.sessions, sr.session)
@@ -111,6 +113,8 @@ func (sr *snapshotReader) entry() (string, *Entry) {
 func (sr *snapshotReader) group() (string, *Group) {
 	var g groupRecord
 	get(sr, codeGroup, &g)
+	sr.share.text(&g.Name)
+	g.Tags = sr.share.groupTags(g.Tags)
 	for range g.members {
 		var m Member
 		get(sr, sr.codeMember, &m)
@@ -121,6 +125,7 @@ func (sr *snapshotReader) group() (string, *Group) {
 			sr.corrupt("group %q: member %q after %q", g.Name, m.ID, g.Members[n-1].ID)
 			break
 		}
+		sr.share.member(&m)
 		g.Members = append(g.Members, m)
 	}
 	if len(g.Members) == 0 {
@@ -167,22 +172,23 @@ func (sr *snapshotReader) extras(v *View) {
 		if sr.err == nil && len(l.Claims) == 0 {
 			sr.corrupt("lock %q has no claim", l.Name)
 		}
+		sr.share.text(&l.Name)
+		for i := range l.Claims {
+			sr.share.claim(&l.Claims[i])
+		}
 		return l.Name, &l
 	})
 	sr.keep(v)
 	var h historyRecord
 	get(sr, codeHistory, &h)
 	v.history.floor = h.floor
-	var c Change
 	for range h.count {
-		c = Change{Actor: c.Actor, Reason: c.Reason} // reuse the strings, which consecutive changes often share
+		var c Change
 		get(sr, codeChange, &c)
 		if sr.err != nil {
 			return
 		}
-		if now, ok := v.entries.get(c.Name); ok && c.Entry != nil && now.equals(c.Entry) {
-			c.Name, c.Entry = now.Name, now // share memory with the current entry
-		}
+		sr.share.change(&c)
 		v.history.add(c)
 	}
 }
