@@ -227,6 +227,9 @@ func (t topicTxn) retain(topic *Topic) {
 		_, s := topic.segments.first()
 		old := l.Age > 0 && t.time-s.Ended >= int64(l.Age)
 		large := l.Bytes > 0 && topic.Bytes > l.Bytes && topic.segments.len() > 1
+		if large && t.format >= sparingFormat {
+			large = !topic.needs(s)
+		}
 		if s.Last >= topic.First && !old && !large {
 			return
 		}

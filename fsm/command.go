@@ -188,7 +188,8 @@ const (
 // starts at format 0, and raises it (KindSetFormat) once all nodes know a higher one.  So during a
 // rolling upgrade an older node never meets data that it cannot read.
 //
-// Format 9 also allows a new kind of record in the logs of replicated objects.
+// Besides KindAddTopic, format 9 allows a new kind of record in the logs of replicated objects.
+// It also changes which segments a size limit drops, see sparingFormat.
 const Format = 9
 
 // Format returns the format that a state must have to take commands of this kind.
