@@ -45,7 +45,8 @@ type Stats struct {
 	SegmentsMissing, SegmentsLost int
 }
 
-// Stats returns the node's statistics.  It does not block.
+// Stats returns the node's statistics.  It waits for no other node, but it reads the sizes of the files
+// in the data directory, so a hung disk can block it.
 func (n *Node) Stats() Stats {
 	state := n.raft.State()
 	s := Stats{

@@ -59,8 +59,8 @@ type Member struct {
 // member that returns becomes a standby.  If no member is alive, the order of preference is unready,
 // drained, dead, and among equals the one that was alive last.
 //
-// AliveSince of the primary grows with each change of primary, so it can serve as a fencing token.
-// That does not hold while no member is alive.
+// AliveSince of the primary is no fencing token: members that one command marks alive have the same
+// value, so it need not grow with a change of primary.
 func (g *Group) Primary() (m Member, ok bool) {
 	if !slices.ContainsFunc(g.Members, func(m Member) bool { return m.Primary }) {
 		return Member{}, false
