@@ -38,7 +38,7 @@ type Log struct {
 	// Stored, if not nil, is called with the last index whenever StoreLogs returns.
 	Stored func(index uint64)
 
-	Writing Stopwatch // runs while entries are written
+	Writing Stopwatch // runs while entries, the term or the vote are written
 	Meter   Meter
 }
 
@@ -165,11 +165,18 @@ func (s *Log) DeleteRange(low, high uint64) error {
 }
 
 func (s *Log) Set(key, value []byte) error {
-	return s.must("write", s.guard("write", func() error { return s.backend.Set(key, value) }))
+	return s.writeValue(func() error { return s.backend.Set(key, value) })
 }
 
 func (s *Log) SetUint64(key []byte, value uint64) error {
-	return s.must("write", s.guard("write", func() error { return s.backend.SetUint64(key, value) }))
+	return s.writeValue(func() error { return s.backend.SetUint64(key, value) })
+}
+
+// writeValue stores the term or the vote.  Another goroutine may be writing entries meanwhile.
+func (s *Log) writeValue(write func() error) error {
+	s.Writing.side.begin()
+	defer s.Writing.side.end()
+	return s.must("write", s.guard("write", write))
 }
 
 func (s *Log) Get(key []byte) (value []byte, err error) {

@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -177,5 +178,38 @@ func TestSnapshotThatIsGivenUp(t *testing.T) {
 	}
 	if len(observed) != 1 || observed[0] == nil {
 		t.Errorf("observed snapshots: got %v, want one that failed", observed)
+	}
+}
+
+// slowBackend takes its time for each write.
+type slowBackend struct {
+	Backend
+	entries, values time.Duration
+}
+
+func (b slowBackend) StoreLogs([]*raft.Log) error    { time.Sleep(b.entries); return nil }
+func (b slowBackend) Set(_, _ []byte) error          { time.Sleep(b.values); return nil }
+func (b slowBackend) SetUint64([]byte, uint64) error { time.Sleep(b.values); return nil }
+
+// A write that hangs shows on the stopwatch, also if one of the other kind ends meanwhile.
+func TestHungWritesAreTimed(t *testing.T) {
+	t.Parallel()
+	for name, store := range map[string]func(*Log) error{
+		"term": func(s *Log) error { return s.SetUint64([]byte(voteTerm), 1) },
+		"vote": func(s *Log) error { return s.Set([]byte(voteCandidate), nil) },
+	} {
+		for _, backend := range []slowBackend{{entries: time.Second, values: time.Hour}, {entries: time.Hour, values: time.Second}} {
+			synctest.Test(t, func(t *testing.T) {
+				s := &Log{backend: backend}
+				go store(s)
+				go s.StoreLog(&raft.Log{Index: 1})
+				time.Sleep(time.Minute)
+				during := s.Writing.Elapsed()
+				time.Sleep(time.Hour)
+				if after := s.Writing.Elapsed(); during != time.Minute || after != 0 {
+					t.Errorf("%s, %+v: got %v and then %v, want a minute and then 0", name, backend, during, after)
+				}
+			})
+		}
 	}
 }
