@@ -70,7 +70,7 @@ func CheckSnapshots(path string) (newest SnapshotMeta, unfinished []string, err 
 	return newest, unfinished, err
 }
 
-const metaFile = "meta.json"
+const metaFile, stateFile = "meta.json", "state.bin"
 
 // metaOf parses the term and the index from a snapshot's directory name.
 func metaOf(name string) (m SnapshotMeta) {
@@ -88,7 +88,7 @@ func (m *SnapshotMeta) compare(other *SnapshotMeta) int {
 
 // File returns the path of the snapshot's state, given the directory of all snapshots.
 func (m *SnapshotMeta) File(snapshots string) string {
-	return filepath.Join(snapshots, m.ID, "state.bin")
+	return filepath.Join(snapshots, m.ID, stateFile)
 }
 
 // check compares the checksum of the state.
@@ -132,14 +132,37 @@ func beginSnapshot(files *raft.FileSnapshotStore, path string, m raft.SnapshotMe
 		return nil, err
 	}
 	m.ID = sink.ID()
+	dir := filepath.Join(path, m.ID+".tmp")
+	sink = tidySink{sink, dir}
 	sum, err := (&SnapshotMeta{SnapshotMeta: m}).sum()
 	if err == nil {
-		err = atomicfile.WriteFile(filepath.Join(path, m.ID+".tmp", sumFile), sum) // syncs the directory
+		err = atomicfile.WriteFile(filepath.Join(dir, sumFile), sum) // syncs the directory
 	}
 	if err != nil {
 		return nil, errors.Join(err, sink.Cancel())
 	}
 	return sink, nil
+}
+
+// tidySink removes a snapshot that has failed.  The file store leaves it if it cannot flush it, so a
+// snapshot that has filled the disk would keep it full until the next start.
+type tidySink struct {
+	raft.SnapshotSink
+	dir string // the temporary directory, which a successful Close renames
+}
+
+func (s tidySink) Close() error { return s.tidyAfter(s.SnapshotSink.Close()) }
+
+func (s tidySink) Cancel() error { return s.tidyAfter(s.SnapshotSink.Cancel()) }
+
+func (s tidySink) tidyAfter(err error) error {
+	if err == nil {
+		return nil
+	}
+	// The file store also leaves the state open, so only truncating frees its room before the next
+	// garbage collection.  The file may be gone already.
+	_ = os.Truncate(filepath.Join(s.dir, stateFile), 0)
+	return errors.Join(err, os.RemoveAll(s.dir))
 }
 
 func readMeta(path, id string) (meta SnapshotMeta, err error) {
