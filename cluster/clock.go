@@ -20,6 +20,11 @@ func (t *term) newTimekeeper() *timekeeper {
 	return &timekeeper{
 		Clock: t.batcher.clock, Self: t.id, Timeout: t.opts.timing.election, Log: t.opts.Logger,
 		Read: t.readClock, Step: t.stepClock,
+		Stamped: func() int64 { return t.view().Time() },
+		Stamp: func(ctx context.Context) error {
+			_, err := t.apply(ctx, fsm.Command{Kind: fsm.KindNoop})
+			return err
+		},
 		Others: func() (ids []string) {
 			for _, p := range t.otherVoters("") {
 				ids = append(ids, p.ID)

@@ -21,6 +21,9 @@ const (
 	// maxTermGap is the longest gap between two terms that counts as elapsed time.  A longer one is more
 	// likely a wrong clock than downtime, and to keep events for too long is the smaller harm.
 	maxTermGap = 7 * 24 * time.Hour
+	// maxIdle is how long a leader goes without a write.  Its successor could not tell a longer idle
+	// time than maxTermGap from a wrong clock, and would postpone all delayed events by it.
+	maxIdle = 24 * time.Hour
 	// beginAttempts bounds the polls at the start of a term.  A quorum has just committed an entry, so
 	// it nearly always answers the first one.
 	beginAttempts = 10
@@ -38,7 +41,10 @@ type timekeeper struct {
 	Timeout time.Duration // timeout of Read; well below clockTolerance
 	// Step moves Clock and the time of the state without aging anything, see [fsm.KindSetClock].
 	Step func(ctx context.Context, by time.Duration) error
-	Log  *slog.Logger
+	// Stamped returns the time of the last command, and Stamp commits a command that does nothing.
+	Stamped func() int64
+	Stamp   func(ctx context.Context) error
+	Log     *slog.Logger
 
 	mu    sync.Mutex               // guards wrong
 	wrong map[string]time.Duration // see Wrong
@@ -98,6 +104,9 @@ func (k *timekeeper) Run(ctx context.Context) {
 			pending, since = offset, time.Now()
 		case time.Since(since) >= stepAfter && k.step(ctx, offset) == nil: // after an error the next poll tries again
 			since = time.Time{}
+		}
+		if idle := time.Duration(k.Clock.Now() - k.Stamped()); idle >= maxIdle {
+			_ = k.Stamp(ctx) // after an error the next poll tries again
 		}
 	}
 }

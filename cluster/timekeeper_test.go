@@ -10,6 +10,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
 const (
@@ -38,8 +40,9 @@ func leadWithClocks(t *testing.T, idle time.Duration, errs ...time.Duration) *fa
 	v := &fakeVoters{errs: errs}
 	v.timekeeper = &timekeeper{
 		Clock: newTermClock(rightTime().Add(-idle).UnixNano()), Self: "a", Timeout: time.Second, Log: slog.New(slog.DiscardHandler),
-		Others: func() []string { return []string{"b", "c"}[:len(errs)-1] },
-		Read:   v.wall,
+		Others:  func() []string { return []string{"b", "c"}[:len(errs)-1] },
+		Read:    v.wall,
+		Stamped: func() int64 { return v.Clock.Now() },
 		Step: func(_ context.Context, by time.Duration) error {
 			v.mu.Lock()
 			defer v.mu.Unlock()
@@ -181,5 +184,31 @@ func TestStateAheadIsMovedBack(t *testing.T) {
 		refuse(false)
 		v.pass(2*clockPollPeriod, 0, 0, 0)
 		v.check(t, "after the upgrade", 0, -year)
+	})
+}
+
+func TestIdleDaysCountAtChangeOfLeader(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(t *testing.T) {
+		var wall wallClock
+		n := newCluster(t, 1, func(_ int, o *Options) { o.wall = wall.now })[0]
+		apply(t, n, fsm.Command{Kind: fsm.KindPutTopic, Name: "t"})
+		apply(t, n, fsm.Command{Kind: fsm.KindAppendDelayed, Name: "t", Events: []fsm.NewEvent{{Delay: 9 * day}}})
+		term, err := n.leadership.term()
+		if err != nil {
+			t.Fatal(err)
+		}
+		// Eight days pass on both clocks.  To simulate each of their heartbeats would take too long.
+		wall.Store(int64(8 * day))
+		term.timekeeper.Clock.Add(8 * day)
+		time.Sleep(2 * clockPollPeriod)
+		n.Close()
+		n = reopen(t, n)
+		waitServing(t, n)
+		register(t, n, "in the new term")
+		topic, _ := n.LocalView().Topic("t")
+		if topic.Delayed(wall.now().Add(day).UnixNano()) > 0 {
+			t.Error("the job is not due on the ninth day")
+		}
 	})
 }
