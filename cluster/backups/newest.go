@@ -1,15 +1,18 @@
 package backups
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/text/backupname"
 )
 
-// Newest returns the path of the newest backup that a [Saver] has written to dir.
+// Newest returns the path of the newest backup that a [Saver] has written to dir.  That is the one
+// with the highest revision, since a wrong clock may have made any of the names.
 //
 // It fails if that backup is unusable, or if dir has backups of several clusters: nodes that lost
 // their disks form an empty cluster, whose backups are newer than the ones worth restoring.  The
@@ -19,27 +22,26 @@ func Newest(dir string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	var newest string
-	var unusable error // the error of the newest backup
-	var choices []string
-	seen := map[string]bool{}
+	var unusable error // the error of a backup that may be the newest
+	var sound []soundBackup
+	mayBeNewest := true // until a name that is not from the future has been seen
 	for _, e := range slices.Backward(entries) {
-		if _, err := time.Parse(saverPrefix+saverLayout+saverSuffix, e.Name()); err != nil {
+		if _, isBackup := backupname.Time(e.Name()); !isBackup {
 			continue
 		}
 		path := filepath.Join(dir, e.Name())
-		b, err := Read(path)
-		if newest == "" {
-			newest, unusable = path, err
+		if b, err := Read(path); err == nil {
+			sound = append(sound, soundBackup{path, b.View.ClusterID(), b.View.Revision(), b.Size})
+		} else if mayBeNewest && unusable == nil {
+			unusable = err
 		}
-		if err == nil && !seen[b.View.ClusterID()] {
-			seen[b.View.ClusterID()] = true
-			choices = append(choices, fmt.Sprintf("%s (cluster %s, %d bytes)", path, b.View.ClusterID(), b.Size))
-		}
+		mayBeNewest = backupname.IsFromFuture(e.Name())
 	}
+	slices.SortStableFunc(sound, func(a, b soundBackup) int { return cmp.Compare(b.revision, a.revision) })
+	choices := firstOfEachCluster(sound)
 	switch {
-	case newest == "":
-		return "", fmt.Errorf("%s has no scheduled backup (%sTIME%s): name a file", dir, saverPrefix, saverSuffix)
+	case unusable == nil && len(choices) == 0:
+		return "", fmt.Errorf("%s has no scheduled backup (pyro-TIME.backup): name a file", dir)
 	case unusable != nil && len(choices) == 0:
 		return "", unusable
 	case unusable != nil:
@@ -47,5 +49,24 @@ func Newest(dir string) (string, error) {
 	case len(choices) > 1:
 		return "", fmt.Errorf("%s has backups of %d clusters: name one file, such as %s", dir, len(choices), strings.Join(choices, " or "))
 	}
-	return newest, nil
+	return sound[0].path, nil
+}
+
+// soundBackup is a backup that could be read.
+type soundBackup struct {
+	path, cluster string
+	revision      uint64
+	size          int64
+}
+
+// firstOfEachCluster describes the first backup of each cluster, for an error message.
+func firstOfEachCluster(backups []soundBackup) (choices []string) {
+	seen := map[string]bool{}
+	for _, b := range backups {
+		if !seen[b.cluster] {
+			seen[b.cluster] = true
+			choices = append(choices, fmt.Sprintf("%s (cluster %s, %d bytes)", b.path, b.cluster, b.size))
+		}
+	}
+	return choices
 }

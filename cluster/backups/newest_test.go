@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
@@ -45,6 +47,37 @@ func TestNewest(t *testing.T) {
 		path, err := Newest(dir)
 		if _, got := filepath.Split(path); got != tt.want || !strings.Contains(fmt.Sprint(err), tt.wantErr) {
 			t.Errorf("%s: got %q, %v, want %q, %s", tt.name, got, err, tt.want, tt.wantErr)
+		}
+	}
+}
+
+func TestNewestWithWrongClock(t *testing.T) {
+	t.Parallel()
+	atRevision := func(n int) []byte {
+		var b bytes.Buffer
+		v := viewAfter(t, slices.Repeat([]fsm.Command{{Kind: fsm.KindNoop}}, n)...)
+		if _, err := (&Backup{View: v}).WriteTo(&b); err != nil {
+			t.Fatal(err)
+		}
+		return b.Bytes()
+	}
+	for _, tt := range []struct {
+		name         string
+		past, future []byte
+		want         string // empty for an error
+	}{
+		{"the node's clock was ahead", atRevision(2), atRevision(1), "past"},
+		{"this clock is behind", atRevision(1), atRevision(2), "future"},
+		{"the newest from the past is damaged", nil, atRevision(1), ""},
+		{"the one from the future is damaged", atRevision(1), nil, ""},
+	} {
+		dir := t.TempDir()
+		paths := map[string]string{
+			"past":   filepath.Join(dir, addBackups(t, dir, tt.past, -time.Hour)[0]),
+			"future": filepath.Join(dir, addBackups(t, dir, tt.future, time.Hour)[0]),
+		}
+		if got, err := Newest(dir); got != paths[tt.want] {
+			t.Errorf("%s: got %q, %v, want %q", tt.name, got, err, paths[tt.want])
 		}
 	}
 }

@@ -12,11 +12,10 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/backupname"
 	"github.com/pyro-cluster/pyro-cluster/internal/wait/deadline"
 )
 
@@ -31,15 +30,16 @@ type Saver struct {
 	Keep   int // how many backups stay, if the disk has room for them
 	Logger *slog.Logger
 
-	space func(path string) (size, free int64, err error) // nil means [storage.DiskSpace]
+	space func(path string) (size, free int64, err error) // nil means the real disk
 
 	latest atomic.Int64
 }
 
 const (
 	saverRetry = time.Minute // delay after a failed backup
-	// The file names sort chronologically.
-	saverPrefix, saverLayout, saverSuffix = "pyro-", "20060102T150405Z", ".backup"
+	// dryRunPause is how many times as long as a dry run that found no room the saver waits before the
+	// next.  Otherwise a node with many events would compress them without a break.
+	dryRunPause = 10
 )
 
 // saverFile matches the name of a saver's backup, and that of the temporary file that [Save] writes first.
@@ -57,9 +57,9 @@ func (s *Saver) Run(ctx context.Context, backup func(context.Context) (*Backup, 
 		if time.Since(s.newest()) < s.Every {
 			continue // another node was first
 		}
+		began := time.Now()
 		if err := s.save(ctx, backup); err != nil && ctx.Err() == nil {
-			s.Logger.Warn("backup failed; retrying in a minute", "dir", s.Dir, "error", err)
-			deadline.Sleep(ctx, saverRetry)
+			s.pauseAfter(ctx, err, time.Since(began))
 		}
 		if ctx.Err() != nil {
 			return
@@ -67,29 +67,51 @@ func (s *Saver) Run(ctx context.Context, backup func(context.Context) (*Backup, 
 	}
 }
 
-// files returns the names in the directory that a saver made, the oldest first.  Those without
-// saverSuffix are what a crash has left.
+// pauseAfter reports a failed backup, and waits until the next attempt is due.
+func (s *Saver) pauseAfter(ctx context.Context, err error, took time.Duration) {
+	pause, when := saverRetry, "a minute"
+	if longer := min(dryRunPause*took, s.Every); errors.Is(err, errNoRoom) && longer > pause {
+		pause, when = longer, longer.Round(time.Second).String()
+	}
+	s.Logger.Warn("backup failed; retrying in "+when, "dir", s.Dir, "error", err)
+	deadline.Sleep(ctx, pause)
+}
+
+// files returns the names in the directory that a saver made, the oldest first.  They include the
+// temporary files that a crash has left.
+//
+// Names from the future count as the oldest.  Whichever clock is wrong, their backups are older than
+// the next one, and must not displace it.
 func (s *Saver) files() []string {
 	entries, err := os.ReadDir(s.Dir)
 	if err != nil {
 		return nil // save will report the error
 	}
-	var names []string
+	var future, past []string
 	for _, e := range entries {
-		if saverFile.MatchString(e.Name()) {
-			names = append(names, e.Name())
+		switch name := e.Name(); {
+		case !saverFile.MatchString(name):
+		case backupname.IsFromFuture(name):
+			future = append(future, name)
+		default:
+			past = append(past, name)
 		}
 	}
-	return names
+	return append(future, past...)
 }
 
 // Latest returns the Unix time of the newest backup that was seen, 0 if there was none.
 func (s *Saver) Latest() int64 { return s.latest.Load() }
 
-// newest returns when the newest backup in the directory was begun, or the zero time.
-func (s *Saver) newest() (at time.Time) {
+// newest returns when the newest backup in the directory was begun, or the zero time.  It ignores names
+// from the future, which would stop the schedule and silence the alert until their time.
+func (s *Saver) newest() time.Time {
 	for _, name := range slices.Backward(s.files()) {
-		if at, err := time.Parse(saverPrefix+saverLayout+saverSuffix, name); err == nil {
+		if backupname.IsFromFuture(name) {
+			s.latest.Store(0) // it may have been stored before the clock was corrected
+			break
+		}
+		if at, ok := backupname.Time(name); ok {
 			s.latest.Store(at.Unix())
 			return at
 		}
@@ -97,18 +119,22 @@ func (s *Saver) newest() (at time.Time) {
 	return time.Time{}
 }
 
+func (s *Saver) warnOfFuture() {
+	future := slices.DeleteFunc(s.files(), func(name string) bool { return !backupname.IsFromFuture(name) })
+	if len(future) > 0 {
+		s.Logger.Warn("backups have names from the future, and count as the oldest: check the clocks", "dir", s.Dir, "files", future)
+	}
+}
+
 func (s *Saver) save(ctx context.Context, backup func(context.Context) (*Backup, error)) error {
 	if err := os.MkdirAll(s.Dir, 0o700); err != nil {
 		return err
 	}
-	path := filepath.Join(s.Dir, saverPrefix+time.Now().UTC().Format(saverLayout)+saverSuffix)
+	s.warnOfFuture()
+	path := filepath.Join(s.Dir, backupname.At(time.Now()))
 	info, err := Save(path, func(w io.Writer) error {
-		b, err := backup(ctx)
+		b, err := s.takeWithRoom(ctx, backup)
 		if err != nil {
-			return err
-		}
-		if err := s.makeRoom(b); err != nil {
-			b.Release()
 			return err
 		}
 		_, err = b.WriteTo(untilDone{ctx, w})
@@ -136,53 +162,32 @@ func (u untilDone) Write(b []byte) (int, error) {
 	return u.w.Write(b)
 }
 
-// makeRoom removes old backups, but never the newest one, until the disk has room for the next.
-// The cluster takes no events when the disk of a node is full, and backups may be on the same one.
-func (s *Saver) makeRoom(b *Backup) error {
-	if b.Events == nil {
-		return nil
-	}
-	need := int64(0)
-	for t := range b.View.Topics("") {
-		need += int64(t.Bytes) // an upper bound, since backups are compressed
-	}
-	look := s.space
-	if look == nil {
-		look = storage.DiskSpace
-	}
-	for {
-		size, free, err := look(s.Dir)
-		if err != nil || need < free/100 || free-need >= 2*storage.Reserve(size) {
-			return nil // if the free space is unknown, just try to write
+// olderThanNewest returns the files that come before the newest keep backups, the oldest first.
+func (s *Saver) olderThanNewest(keep int) []string {
+	names := s.files()
+	for keep > 0 && len(names) > 0 {
+		last := len(names) - 1
+		if _, isBackup := backupname.Time(names[last]); isBackup {
+			keep--
 		}
-		kept := 0
-		for _, name := range s.files() {
-			if strings.HasSuffix(name, saverSuffix) {
-				kept++
-			}
-		}
-		if kept < 2 {
-			return fmt.Errorf("the disk has no room for a backup with events: %d bytes are free, and the events have %d", free, need)
-		}
-		s.Logger.Warn("an old backup is removed early, since the disk has no room for the next", "dir", s.Dir, "free_bytes", free, "event_bytes", need)
-		if err := s.prune(kept - 1); err != nil {
-			return err
-		}
+		names = names[:last]
 	}
+	return names
 }
 
 // prune removes all but the newest backups.
 func (s *Saver) prune(keep int) error {
 	var errs []error
-	kept := 0
-	for _, name := range slices.Backward(s.files()) {
-		if kept < keep {
-			if strings.HasSuffix(name, saverSuffix) {
-				kept++
-			}
-		} else if err := os.Remove(filepath.Join(s.Dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			errs = append(errs, fmt.Errorf("remove old backup: %w", err))
-		}
+	for _, name := range s.olderThanNewest(keep) {
+		errs = append(errs, s.remove(name))
 	}
 	return errors.Join(errs...)
+}
+
+// remove removes a file, unless a node that shares the directory has done so.
+func (s *Saver) remove(name string) error {
+	if err := os.Remove(filepath.Join(s.Dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("remove old backup: %w", err)
+	}
+	return nil
 }

@@ -2,6 +2,7 @@ package backups
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"log/slog"
 	"os"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/backupname"
 )
 
 func emptyBackup(context.Context) (*Backup, error) {
@@ -55,7 +57,7 @@ func TestSaver(t *testing.T) {
 		if got := names(t, dir); len(got) != 1 || one.Latest() == 0 {
 			t.Errorf("after ten minutes: got %v, newest at %d, want one backup", got, one.Latest())
 		}
-		leftover := saverPrefix + start.UTC().Format(saverLayout) + saverSuffix + ".123.tmp"
+		leftover := backupname.At(start) + ".123.tmp"
 		for _, name := range []string{leftover, "notes"} {
 			if err := os.WriteFile(filepath.Join(dir, name), nil, 0o600); err != nil {
 				t.Fatal(err)
@@ -71,7 +73,7 @@ func TestSaver(t *testing.T) {
 			t.Fatalf("got %v, the newest %v old, want three backups and the notes", got, age)
 		}
 		for _, name := range got[1:] {
-			if _, err := Read(filepath.Join(dir, name)); err != nil || !strings.HasSuffix(name, saverSuffix) {
+			if _, err := Read(filepath.Join(dir, name)); err != nil || !strings.HasSuffix(name, ".backup") {
 				t.Errorf("%s: %v", name, err)
 			}
 		}
@@ -82,10 +84,11 @@ func TestSaver(t *testing.T) {
 // then for none.
 func TestSaverMakesRoom(t *testing.T) {
 	t.Parallel()
-	v, event := smallView(t)
-	each := int64(len(event))
+	event := make([]byte, 50_000)
+	rand.Read(event) // so that it cannot be compressed
+	v, each := viewWithEvent(t, event), int64(len(event))
 	size := 100 * each
-	dir, room := t.TempDir(), 2*storage.Reserve(size)+3*each
+	dir, room := t.TempDir(), 2*storage.Reserve(size)+3*each+each/2
 	s := &Saver{Dir: dir, Keep: 24, Logger: slog.New(slog.DiscardHandler)}
 	s.space = func(string) (int64, int64, error) {
 		saved := len(names(t, dir)) - 1 // one of the files is being written
@@ -94,7 +97,7 @@ func TestSaverMakesRoom(t *testing.T) {
 	var events []*oneEvent
 	synctest.Test(t, func(t *testing.T) {
 		backup := func(context.Context) (*Backup, error) {
-			b := &Backup{View: v, Saved: time.Now(), Events: &oneEvent{}}
+			b := &Backup{View: v, Saved: time.Now(), Events: &oneEvent{bytes: event}}
 			events = append(events, b.Events.(*oneEvent))
 			return b, nil
 		}
@@ -111,8 +114,8 @@ func TestSaverMakesRoom(t *testing.T) {
 		if err := s.save(t.Context(), backup); err == nil || !strings.Contains(err.Error(), "no room") {
 			t.Errorf("no room: got %v", err)
 		}
-		if got := names(t, dir); len(got) != 1 {
-			t.Errorf("without room: got %v, want the newest backup", got)
+		if got := names(t, dir); len(got) != 3 {
+			t.Errorf("without room: got %v, want the same three backups", got)
 		}
 	})
 	for i, e := range events {
@@ -139,4 +142,81 @@ func TestSaverIgnoresOtherFiles(t *testing.T) {
 	if got := names(t, s.Dir); !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
+}
+
+// addBackups writes files that are named like backups of these times from now, and returns the names.
+func addBackups(t *testing.T, dir string, content []byte, times ...time.Duration) (added []string) {
+	t.Helper()
+	for _, d := range times {
+		name := backupname.At(time.Now().Add(d))
+		if err := os.WriteFile(filepath.Join(dir, name), content, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		added = append(added, name)
+	}
+	return added
+}
+
+// viewAfter returns the state after these commands.
+func viewAfter(t *testing.T, commands ...fsm.Command) *fsm.View {
+	t.Helper()
+	s := fsm.New()
+	entry, err := fsm.EncodeEntry(commands)
+	if err == nil {
+		_, err = s.Apply(1, entry)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s.View()
+}
+
+func viewWithEvent(t *testing.T, data []byte) *fsm.View {
+	t.Helper()
+	return viewAfter(t, fsm.Command{Kind: fsm.KindSetFormat, Format: fsm.Format}, fsm.Command{Kind: fsm.KindPutTopic, Name: "t"},
+		fsm.Command{Kind: fsm.KindAppend, Name: "t", Events: []fsm.NewEvent{{Data: data}}})
+}
+
+func TestSaverCountsCompressedBytes(t *testing.T) {
+	t.Parallel()
+	zeros := make([]byte, 200_000)
+	v := viewWithEvent(t, zeros)
+	s := &Saver{Dir: t.TempDir(), Keep: 24, Logger: slog.New(slog.DiscardHandler)}
+	s.space = func(string) (int64, int64, error) { return 500_000, 200_000, nil }
+	addBackups(t, s.Dir, zeros[:100_000], -3*time.Hour, -2*time.Hour, -time.Hour)
+	err := s.save(t.Context(), func(context.Context) (*Backup, error) {
+		return &Backup{View: v, Events: &oneEvent{bytes: zeros}}, nil
+	})
+	if got := names(t, s.Dir); err != nil || len(got) != 4 {
+		t.Errorf("got %v, %v, want the three old backups and a new one", got, err)
+	}
+}
+
+func TestSaverWithNamesFromTheFuture(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var log strings.Builder
+		s := &Saver{Dir: t.TempDir(), Every: time.Hour, Keep: 2, Logger: slog.New(slog.NewTextHandler(&log, nil))}
+		future := addBackups(t, s.Dir, nil, 700*time.Hour, 701*time.Hour)
+		start := time.Now()
+		go s.Run(t.Context(), func(ctx context.Context) (*Backup, error) {
+			if time.Since(start) < time.Minute {
+				return nil, errors.New("no leader")
+			}
+			return emptyBackup(ctx)
+		})
+		synctest.Wait()
+		if got := names(t, s.Dir); s.Latest() != 0 || !slices.Equal(got, future) {
+			t.Errorf("before the first backup: got %v, the newest at %d", got, s.Latest())
+		}
+		time.Sleep(time.Minute)
+		synctest.Wait()
+		want := []string{"pyro-20000101T000100Z.backup", future[1]}
+		if got := names(t, s.Dir); s.Latest() != time.Now().Unix() || !slices.Equal(got, want) {
+			t.Errorf("got %v, the newest at %d, want %v", got, s.Latest(), want)
+		}
+		if !strings.Contains(log.String(), future[1]) {
+			t.Errorf("no warning names %s:\n%s", future[1], &log)
+		}
+	})
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/backups"
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/escape"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/backupname"
 )
 
 // isStandardOutput reports whether path is "-" or another name of stdout, such as /dev/stdout.
@@ -44,6 +46,17 @@ func streamBackup(stdout io.Writer, write func(io.Writer) error) (backups.Info, 
 	return info, nil
 }
 
+// warnOfFutureBackups names the scheduled backups in dir whose time is still to come.
+func warnOfFutureBackups(stderr io.Writer, dir string) {
+	entries, _ := os.ReadDir(dir) // backups.Newest reports the error
+	for _, e := range entries {
+		if backupname.IsFromFuture(e.Name()) {
+			fmt.Fprintf(stderr, "warning: %s has a name from the future, so check this machine's clock; the backup with the highest revision is used\n",
+				filepath.Join(dir, e.Name()))
+		}
+	}
+}
+
 // withBackupFile calls use with a regular file that has the backup at path.  A backup is verified
 // as a whole before it is read, so standard input ("-") and pipes go to a temporary file first.  A
 // directory stands for its newest scheduled backup.
@@ -54,6 +67,7 @@ func withBackupFile(cmd *cobra.Command, path string, use func(file string) error
 		case err != nil || info.Mode().IsRegular():
 			return use(path)
 		case info.IsDir():
+			warnOfFutureBackups(cmd.ErrOrStderr(), path)
 			newest, err := backups.Newest(path)
 			if err != nil {
 				return fileError(err)

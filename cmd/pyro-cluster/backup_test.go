@@ -131,3 +131,17 @@ func TestServerSavesBackups(t *testing.T) {
 		}
 	}
 }
+
+func TestRestoreWarnsOfFutureName(t *testing.T) {
+	t.Parallel()
+	_, ns := startNode(t, t.TempDir())
+	dir := t.TempDir()
+	future, newest := filepath.Join(dir, "pyro-22000101T000000Z.backup"), filepath.Join(dir, "pyro-20200101T000000Z.backup")
+	must(t, "backup", "save", future, "--ns", ns)
+	must(t, "ns", "register", "bank", "PYRO:bank@localhost:7000", "--ns", ns)
+	must(t, "backup", "save", newest, "--ns", ns)
+	r := cli(t, "restore", dir, "--data-dir", t.TempDir())
+	if r.code != exitOK || !strings.Contains(r.stderr, "warning: "+future) || !strings.Contains(r.stderr, "the newest backup is "+newest) {
+		t.Errorf("got %+v", r)
+	}
+}
