@@ -64,7 +64,14 @@ func (g *globals) drain(cmd *cobra.Command, method, node string) error {
 		if err != nil {
 			return err
 		}
-		err = callAdmin(ctx, target.PyroAddress, opts, method)
+		// The id keeps a node that has taken over the target's address from draining itself.
+		err = callAdmin(ctx, target.PyroAddress, opts, method, target.ID)
+		if takesNoID := errors.Is(err, python.TypeError); takesNoID { // release 0.3
+			if sharesAddress(nodes, target) {
+				return &failure{exitFailed, fmt.Errorf("another node has the address of %s", node), `see "pyro-cluster status"`}
+			}
+			err = callAdmin(ctx, target.PyroAddress, opts, method)
+		}
 		if errors.Is(err, python.PermissionError) {
 			// A local node may permit the call, and forward it to the target.  Nodes of earlier
 			// releases do not accept the target as an argument.
@@ -85,6 +92,11 @@ func (g *globals) drain(cmd *cobra.Command, method, node string) error {
 		}
 		return g.print(cmd.OutOrStdout(), map[string]string{method + "ed": node}, func(w io.Writer) { fmt.Fprintf(w, "%sed %s\n", method, node) })
 	})
+}
+
+// sharesAddress reports whether another node has published the same address for clients as target.
+func sharesAddress(nodes []diagnosis.Node, target diagnosis.Node) bool {
+	return slices.ContainsFunc(nodes, func(n diagnosis.Node) bool { return n.PyroAddress == target.PyroAddress && n.ID != target.ID })
 }
 
 func callAdmin(ctx context.Context, address string, opts core.ProxyOptions, method string, args ...any) error {
