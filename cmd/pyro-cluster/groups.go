@@ -117,6 +117,7 @@ func newNSLeave(g *globals) *cobra.Command {
 		Use:   "leave GROUP MEMBER | GROUP --dead",
 		Short: "Remove a server, or all dead ones, from an object group",
 		Long: `leave removes a server from an object group, or with --dead all that fail their health checks.  An empty group is deleted.
+While other members live, --dead keeps the last one that asks for active/standby, since all standbys would get calls without it.
 
 Dead members that have no id of their own leave by themselves after a time (server --remove-dead), except for the last one of a group.`,
 		Example: "  pyro-cluster ns leave bank db1\n  pyro-cluster ns leave bank --dead",
@@ -139,6 +140,7 @@ Dead members that have no id of their own leave by themselves after a time (serv
 
 func (g *globals) leave(cmd *cobra.Command, group, member string) error {
 	return g.withClient(cmd, func(ctx context.Context, c *naming.Client) error {
+		before := healthOf(ctx, c, group)
 		left, err := c.Leave(ctx, group, member)
 		if err != nil {
 			return err
@@ -146,6 +148,9 @@ func (g *globals) leave(cmd *cobra.Command, group, member string) error {
 		if !left {
 			hint := fmt.Sprintf(`see "pyro-cluster ns members %s"`, shellword.Quote(group))
 			return &failure{exitNotFound, fmt.Errorf("group %s has no member %s", group, member), hint}
+		}
+		if after := healthOf(ctx, c, group); before.Primary && !after.Primary && after.Members > 0 {
+			fmt.Fprintf(cmd.ErrOrStderr(), "warning: no member of %s asks for active/standby any more, so all its members get calls\n", group)
 		}
 		value := map[string]string{"group": group, "member": member}
 		return g.print(cmd.OutOrStdout(), value, func(w io.Writer) { fmt.Fprintf(w, "%s left %s\n", member, group) })
@@ -158,10 +163,34 @@ func (g *globals) leaveDead(cmd *cobra.Command, group string) error {
 		if err != nil {
 			return err
 		}
+		if kept, ok := keptForStyle(ctx, c, group); ok {
+			fmt.Fprintf(cmd.ErrOrStderr(), "the dead member %s stays, because no other asks for active/standby\n", kept)
+		}
 		value := struct {
 			Group string `json:"group"`
 			Left  int    `json:"left"`
 		}{group, n}
 		return g.print(cmd.OutOrStdout(), value, func(w io.Writer) { fmt.Fprintf(w, "%s left %s\n", numtext.Count(n, "dead member"), group) })
 	})
+}
+
+// healthOf returns the summary of a group.  It only serves notes, so it returns the zero value on errors.
+func healthOf(ctx context.Context, c *naming.Client, group string) naming.GroupHealth {
+	groups, _ := c.Groups(ctx, group)
+	return groups[group]
+}
+
+// keptForStyle returns the one dead member that "leave --dead" has left in an active/standby group.
+func keptForStyle(ctx context.Context, c *naming.Client, group string) (id string, ok bool) {
+	if !healthOf(ctx, c, group).Primary {
+		return "", false
+	}
+	members, _ := c.Members(ctx, group) // an error only costs the note
+	dead := slices.DeleteFunc(members, func(m naming.MemberHealth) bool {
+		return m.Alive || !fsm.Member{Health: fsm.Suspect, Reason: m.Reason}.IsDead()
+	})
+	if len(dead) != 1 {
+		return "", false
+	}
+	return dead[0].ID, true
 }

@@ -314,7 +314,8 @@ func (s *Server) groups(ctx context.Context, args []any) (any, error) {
 }
 
 // leaveDead removes the dead members of a group, with or without an id of their own, and returns
-// their number.  One call removes at most maxReaped.
+// their number.  One call removes at most maxReaped.  While others live, the last member that asks for
+// active/standby stays, since all standbys would become active without it.
 func (s *Server) leaveDead(ctx context.Context, args []any) (any, error) {
 	name, err := nameArg("group", args[0])
 	if err != nil {
@@ -340,7 +341,8 @@ func (s *Server) leaveDead(ctx context.Context, args []any) (any, error) {
 	if len(dead) == 0 {
 		return 0, nil
 	}
-	r, err := s.apply(ctx, fsm.Command{Kind: fsm.KindLeaveDead, Verdicts: fitInCommand(dead)})
+	othersLive := len(dead) < len(g.Members)
+	r, err := s.apply(ctx, fsm.Command{Kind: fsm.KindLeaveDead, Verdicts: fitInCommand(dead), Safe: othersLive})
 	if err != nil {
 		return nil, err
 	}
