@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -75,5 +76,20 @@ func TestImportErrors(t *testing.T) {
 		if r := cliInput(t, input, "ns", "import", "-"); r.code != exitFailed || !strings.Contains(r.stderr, says) {
 			t.Errorf("%q: exit %d, %s", input, r.code, r.stderr)
 		}
+	}
+}
+
+func TestImportFromPipe(t *testing.T) {
+	t.Parallel()
+	_, ns := startNode(t, t.TempDir())
+	r, w, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Close()
+	fmt.Fprintln(w, `{"name":"a","uri":"PYRO:a@localhost:1"}`)
+	w.Close()
+	if got := must(t, "ns", "import", fmt.Sprint("/dev/fd/", r.Fd()), "--ns", ns); got != "registered 1 name and 0 groups" {
+		t.Errorf("got %s", got)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -154,7 +155,7 @@ func (p Program) Import() *cobra.Command {
 		Short: "Register the names of an export, or of a stock name server's database",
 		Long: `import registers what "pyro-cluster ns export" printed, or what is in the database of a stock name server (pyro5-ns -s sql:FILE, pyro4-ns as well).
 
-A name that exists is left alone unless --force is given, and the exit code is 1 if it was something else.  So an import can be repeated.  Names and
+A name or a group that exists is left alone unless --force is given, and the exit code is 1 if it was something else.  So an import can be repeated.  Names and
 members with a lease are left out: their servers register them by themselves.`,
 		Example: `  pyro-cluster ns import names.jsonl
   pyro-cluster ns import names.sqlite`,
@@ -183,13 +184,19 @@ type importer struct {
 	Program `json:"-"`
 	cmd     *cobra.Command
 	force   bool
-	mu      sync.Mutex // protects Groups and standard error while groups are joined
+	mu      sync.Mutex // protects Groups, Refused and standard error while groups are joined
+
+	// These were there before the import.  They stay empty with --force.
+	oldNames  map[string]naming.Entry // includes the groups
+	oldGroups map[string]naming.GroupHealth
+
+	fileNames map[string]bool // the file's names that are no groups and have no lease
 
 	Names     int `json:"names"`
 	Groups    int `json:"groups"`
 	Unchanged int `json:"unchanged"` // names that were there already
 	Leased    int `json:"leased"`    // names and members that were skipped because they have a lease
-	Refused   int `json:"refused"`   // names that exist with another URI or other tags
+	Refused   int `json:"refused"`   // names that exist with another URI, other members or other tags
 }
 
 func (i *importer) run(rows []exportRow) error {
@@ -199,24 +206,27 @@ func (i *importer) run(rows []exportRow) error {
 	}
 	defer c.Close()
 	ctx := i.cmd.Context() // each call has a --timeout of its own
-	existing := map[string]naming.Entry{}
 	if !i.force {
 		names, err := c.List(ctx, naming.Query{})
 		if err != nil {
 			return i.Answer(err)
 		}
-		for name, e := range names {
-			existing[name] = e
+		i.oldNames = maps.Collect(names)
+		if i.oldGroups, err = c.Groups(ctx, ""); err != nil {
+			return i.Answer(err)
 		}
 	}
 	var entries []naming.Entry
 	var groups []exportRow
+	i.fileNames = map[string]bool{}
 	for _, r := range rows {
-		old, exists := existing[r.Name]
+		i.fileNames[r.Name] = r.URI != "" && r.Lease == ""
+		old, exists := i.oldNames[r.Name]
+		_, isGroup := i.oldGroups[r.Name]
 		switch {
 		case r.Lease != "":
 			i.Leased++
-		case r.URI == "":
+		case r.URI == "" && (isGroup || !exists):
 			groups = append(groups, r)
 		case !exists:
 			uri, err := i.URI(r.URI)
@@ -227,8 +237,7 @@ func (i *importer) run(rows []exportRow) error {
 		case old.URI.String() == r.URI && sameTags(old.Tags, r.Tags):
 			i.Unchanged++
 		default:
-			i.Refused++
-			fmt.Fprintf(i.cmd.ErrOrStderr(), "%s is registered as %s\n", strings.Join(strings.Fields(r.Name), " "), old.URI)
+			i.refuse(r.Name, "registered as "+old.URI.String())
 		}
 	}
 	if err := c.RegisterAll(ctx, entries, !i.force); err != nil {
@@ -238,12 +247,10 @@ func (i *importer) run(rows []exportRow) error {
 	return i.join(ctx, c, groups)
 }
 
-// sameTags compares tags in any order, without contracts, which belong to groups.
-func sameTags(a, b []string) bool {
-	own := func(tags []string) []string {
-		return slices.DeleteFunc(slices.Sorted(slices.Values(tags)), naming.IsContractTag)
-	}
-	return slices.Equal(own(a), own(b))
+// refuse reports a name that is left alone, and what it is.
+func (i *importer) refuse(name, is string) {
+	i.Refused++
+	fmt.Fprintf(i.cmd.ErrOrStderr(), "%s is %s\n", strings.Join(strings.Fields(name), " "), is)
 }
 
 // importWorkers is the number of groups that are created concurrently, so that the name server can
@@ -267,13 +274,35 @@ func (i *importer) join(ctx context.Context, c *naming.Client, groups []exportRo
 			if ctx.Err() != nil {
 				return
 			}
-			if err := i.joinAll(ctx, c, r); err != nil {
+			if err := i.importGroup(ctx, c, r); err != nil {
 				cancel(fmt.Errorf("group %s: %w", r.Name, i.Answer(err)))
 			}
 		})
 	}
 	workers.Wait()
 	return context.Cause(ctx)
+}
+
+// importGroup creates a group, or finishes what an interrupted import has begun.
+func (i *importer) importGroup(ctx context.Context, c *naming.Client, r exportRow) error {
+	if _, exists := i.oldGroups[r.Name]; !exists {
+		return i.joinAll(ctx, c, r)
+	}
+	g, err := i.readGroup(ctx, c, r.Name)
+	if err != nil {
+		return err
+	}
+	switch result, missing := i.compare(g, r); result {
+	case unfinished:
+		r.Members = missing
+		return i.joinAll(ctx, c, r)
+	case different:
+		i.mu.Lock()
+		defer i.mu.Unlock()
+		i.Groups--
+		i.refuse(r.Name, "a group with other members or tags")
+	}
+	return nil
 }
 
 func (i *importer) joinAll(ctx context.Context, c *naming.Client, r exportRow) error {

@@ -26,7 +26,8 @@ func (p Program) readImport(in io.Reader, path string) ([]exportRow, error) {
 	if path == "-" {
 		path = "standard input"
 	} else {
-		if pyrodb.Is(path) {
+		// Looking at the first bytes of a pipe would consume them.
+		if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() && pyrodb.Is(path) {
 			return readStock(path)
 		}
 		f, err := os.Open(path)
