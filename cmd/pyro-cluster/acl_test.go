@@ -116,3 +116,21 @@ func TestRightsAtStart(t *testing.T) {
 		t.Errorf("got %v, %v, want that it is refused", got, err)
 	}
 }
+
+func TestRemovalOfHiddenNamesAsks(t *testing.T) {
+	t.Parallel()
+	_, ns := startNode(t, t.TempDir())
+	must(t, "ns", "register", "hidden.a", "PYRO:a@localhost:1", "--ns", ns)
+	rules := filepath.Join(t.TempDir(), "rules")
+	writeFile(t, rules, `rules: [{who: anyone, may: [admin, "remove:*", "lookup:open.*"]}]`)
+	must(t, "acl", "set", rules, "--ns", ns)
+	for _, flag := range []string{"--prefix", "--regex"} {
+		if r := cli(t, "ns", "remove", flag, "hidden.", "--ns", ns); r.code != exitFailed || !strings.Contains(r.stderr, "may not look up") {
+			t.Errorf("%s without an answer: got %+v", flag, r)
+		}
+	}
+	must(t, "ns", "remove", "--prefix", "open.", "--ns", ns) // nothing is hidden there, so it does not ask
+	if r := cliInput(t, "y\n", "ns", "remove", "--prefix", "hidden.", "--ns", ns); r.stdout != "removed 1 name\n" {
+		t.Errorf("confirmed: got %+v", r)
+	}
+}

@@ -76,9 +76,6 @@ func (g *globals) withClient(cmd *cobra.Command, f func(ctx context.Context, c *
 		return err
 	}
 	defer c.Close()
-	if g.reason != "" {
-		ctx = naming.WithReason(ctx, g.reason)
-	}
 	return namingError(f(ctx, c), g.nodes)
 }
 

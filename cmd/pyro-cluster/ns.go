@@ -29,7 +29,21 @@ func newNS(g *globals) *cobra.Command {
 		newNSList(g), newNSLookup(g), newNSRegister(g), newNSRemove(g), newNSSetMetadata(g), newNSYPLookup(g), newNSPing(g),
 		newNSMembers(g), newNSJoin(g), newNSLeave(g), newNSDrain(g), newNSResume(g), transfer.Export(), transfer.Import(), newNSWatch(g), newNSHistory(g), newNSDiff(g), newNSLocks(g), newNSHolder(g), newNSLease(g))
 	cmd.PersistentFlags().StringVar(&g.reason, "reason", "", "`text` that the history records with the changes of this command")
+	for _, sub := range cmd.Commands() {
+		g.applyReason(sub)
+	}
 	return cmd
+}
+
+// applyReason makes a command run with --reason in its context, so that all its writes have it.
+func (g *globals) applyReason(cmd *cobra.Command) {
+	run := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if g.reason != "" {
+			cmd.SetContext(naming.WithReason(cmd.Context(), g.reason))
+		}
+		return run(cmd, args)
+	}
 }
 
 // nameRow is a name as it is printed.
@@ -309,7 +323,7 @@ func (rm remover) removeMatching(q naming.Query, yes bool) error {
 // confirmRemoval shows how many names would go and asks.  The time for the answer does not count
 // against --timeout.
 func (rm remover) confirmRemoval(q naming.Query) error {
-	found := 0
+	found, hidden := 0, false
 	err := rm.g.withClient(rm.cmd, func(ctx context.Context, c *naming.Client) error {
 		for e, err := range c.Entries(ctx, q) {
 			if err != nil {
@@ -319,15 +333,20 @@ func (rm remover) confirmRemoval(q naming.Query) error {
 				found++
 			}
 		}
-		return nil
+		var err error
+		hidden, err = mayRemoveUnseen(ctx, c, q)
+		return err
 	})
 	if err != nil {
 		return err
 	}
-	if found == 0 {
+	what := numtext.Count(found, "name")
+	if hidden {
+		what += ", and all matching names that you may not look up"
+	} else if found == 0 {
 		return nil
 	}
-	fmt.Fprintf(rm.cmd.ErrOrStderr(), "remove %s? [y/N] ", numtext.Count(found, "name"))
+	fmt.Fprintf(rm.cmd.ErrOrStderr(), "remove %s? [y/N] ", what)
 	answer, err := bufio.NewReader(rm.cmd.InOrStdin()).ReadString('\n')
 	if err != nil {
 		fmt.Fprintln(rm.cmd.ErrOrStderr()) // the input ended without a newline, so finish the prompt's line
@@ -337,6 +356,20 @@ func (rm remover) confirmRemoval(q naming.Query) error {
 		return nil
 	}
 	return &failure{exitFailed, errors.New("nothing removed"), "answer y, or give --yes"}
+}
+
+// mayRemoveUnseen reports whether the ACL lets this client remove all that q selects, but not list it.
+func mayRemoveUnseen(ctx context.Context, c *naming.Client, q naming.Query) (bool, error) {
+	pattern := q.Prefix + "*" // the nodes check a regular expression as "*"
+	seesAll, _, err := c.Explain(ctx, "lookup", pattern)
+	if hasNoACL := errors.Is(err, python.AttributeError); hasNoACL { // a stock name server, or release 0.1
+		return false, nil
+	}
+	if err != nil || seesAll {
+		return false, err
+	}
+	mayRemove, _, err := c.Explain(ctx, "remove", pattern)
+	return mayRemove, err
 }
 
 func newNSSetMetadata(g *globals) *cobra.Command {

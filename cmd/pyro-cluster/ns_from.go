@@ -56,9 +56,16 @@ func (im importer) registerFrom(cmd *cobra.Command, path string) error {
 	// input, or with the program.
 	go im.registerLines(ctx, c, in, lines)
 	refused := 0
-	for l := range lines {
+	for {
+		l, err := nextLine(ctx, lines)
+		if err != nil {
+			return err
+		}
+		if l == nil {
+			break
+		}
 		<-l.done
-		err := l.err
+		err = l.err
 		if err == nil && l.row != nil {
 			err = im.printRegistered(cmd.OutOrStdout(), *l.row)
 		}
@@ -80,6 +87,22 @@ func (im importer) registerFrom(cmd *cobra.Command, path string) error {
 		return &failure{exitFailed, fmt.Errorf("%s not registered", numtext.Count(refused, "name")), "see the lines above"}
 	}
 	return nil
+}
+
+// nextLine returns the next line, or nil at the end of the input.  When ctx has ended, it returns the
+// lines that are under way, so that each registered name is reported, but waits for no further input.
+func nextLine(ctx context.Context, lines <-chan *fromLine) (*fromLine, error) {
+	select {
+	case l, ok := <-lines:
+		if ok {
+			return l, nil
+		}
+	case <-ctx.Done():
+		if len(lines) > 0 {
+			return <-lines, nil
+		}
+	}
+	return nil, ctx.Err()
 }
 
 // maxFromLines is the number of lines in flight, which the name server can batch.
