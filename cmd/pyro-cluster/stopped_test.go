@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/tier"
 )
 
 func TestFsckAndRecover(t *testing.T) {
@@ -60,5 +62,31 @@ Start it with "pyro-cluster server --data-dir /b".  Give all other nodes empty d
 `
 	if got := r.explain(); got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
+	}
+}
+
+// Unlike a restore, a recovery suspends no replicated object.  A server that is ahead is reset.
+func TestRecoveredObjectRunsAtOnce(t *testing.T) {
+	t.Parallel()
+	tier.Long(t)
+	dir, survivor := t.TempDir(), t.TempDir()
+	node, ns := startNode(t, dir)
+	deposit := func(amount string) string {
+		return must(t, "call", "PYRONAME:bank", "deposit", "joe", amount, "--ns", ns, "--timeout=1m")
+	}
+	must(t, "replicate", "bank", "--state=get_state,set_state", startStockBank(t), "--ns", ns)
+	deposit("1")
+	node.stop()
+	if err := os.CopyFS(survivor, os.DirFS(dir)); err != nil {
+		t.Fatal(err)
+	}
+	node, ns = startNode(t, dir)
+	deposit("10") // the survivor misses this call
+	node.stop()
+
+	must(t, "recover", survivor)
+	_, ns = startNode(t, survivor)
+	if got := deposit("100"); got != "101" {
+		t.Errorf("the balance is %s, want 101", got)
 	}
 }
