@@ -66,10 +66,9 @@ func (g *globals) drain(cmd *cobra.Command, method, node string) error {
 		}
 		// The id keeps a node that has taken over the target's address from draining itself.
 		err = callAdmin(ctx, target.PyroAddress, opts, method, target.ID)
-		if takesNoID := errors.Is(err, python.TypeError); takesNoID { // release 0.3
-			if sharesAddress(nodes, target) {
-				return &failure{exitFailed, fmt.Errorf("another node has the address of %s", node), `see "pyro-cluster status"`}
-			}
+		takesNoID := errors.Is(err, python.TypeError) // release 0.3
+		isShared := sharesAddress(nodes, target)
+		if takesNoID && !isShared {
 			err = callAdmin(ctx, target.PyroAddress, opts, method)
 		}
 		if errors.Is(err, python.PermissionError) {
@@ -87,6 +86,8 @@ func (g *globals) drain(cmd *cobra.Command, method, node string) error {
 		case isUnanswered(err):
 			code, hint := classifyUnreachable(err, "--secret-file", "check that it runs")
 			return &failure{code, unreachable(node, err), hint}
+		case isShared && (takesNoID || errors.Is(err, python.ValueError)):
+			return &failure{exitFailed, fmt.Errorf("another node has the address of %s too: %w", node, err), `see "pyro-cluster status"`}
 		case err != nil:
 			return err
 		}
