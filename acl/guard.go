@@ -50,6 +50,7 @@ type GuardOptions struct {
 type compiled struct {
 	*Rules
 	revision uint64
+	text     string // a cluster that was set up anew may have another text at the same revision
 }
 
 var defaultRules = func() *Rules {
@@ -71,15 +72,15 @@ func NewGuard(source Source, opts GuardOptions) *Guard {
 // Rules returns the rules that are in force.
 func (g *Guard) Rules() *Rules {
 	text, revision := g.source()
-	if now := g.rules.Load(); now != nil && now.revision == revision {
+	if now := g.rules.Load(); now != nil && now.revision == revision && now.text == text {
 		return now.Rules
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if now := g.rules.Load(); now != nil && now.revision == revision {
+	if now := g.rules.Load(); now != nil && now.revision == revision && now.text == text {
 		return now.Rules // another call has parsed this revision meanwhile
 	}
-	next := &compiled{defaultRules, revision}
+	next := &compiled{defaultRules, revision, text}
 	if text != "" {
 		rules, err := Parse(text)
 		if err != nil { // a later release may have written the rules

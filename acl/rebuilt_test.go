@@ -1,0 +1,15 @@
+package acl
+
+import "testing"
+
+// A cluster that was set up anew may have other rules at the same revision.
+func TestGuardNoticesOtherRulesAtSameRevision(t *testing.T) {
+	t.Parallel()
+	text := Default
+	g := NewGuard(func() (string, uint64) { return text, 7 }, GuardOptions{})
+	before := g.Rules()
+	text = "# nothing is allowed\n"
+	if g.Rules() == before {
+		t.Error("the old rules stay in force")
+	}
+}
