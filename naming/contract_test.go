@@ -23,7 +23,7 @@ func TestJoinComparesContracts(t *testing.T) {
 	type contract = map[string]expose.Contract
 	join := func(member string, promises contract, renew bool) error {
 		t.Helper()
-		_, err := c.Join(t.Context(), "bank", uri("PYRO:bank@"+member+":1"), JoinOptions{Member: member, Contract: promises, NewContract: renew})
+		_, err := c.Join(t.Context(), "bank", uri("PYRO:"+member+"@127.0.0.1:1"), JoinOptions{Member: member, Contract: promises, NewContract: renew})
 		return err
 	}
 	members := func() (ids []string) {
@@ -137,5 +137,38 @@ func TestContractOf(t *testing.T) {
 	m.Contracts = map[string]expose.Contract{"get": expose.ReadOnly, "other": expose.Once}
 	if got, want := ContractOf(m), map[string]expose.Contract{"get": expose.ReadOnly, "put": expose.Plain}; !maps.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+// A canary has added a method, and has left.  The next version has another contract for it.
+func TestContractOfMethodThatNoMemberHas(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, newFakeStore().Latest(t))
+	c := newClient(t, ClientOptions{}, n.address)
+	answering := "PYRO:" + ObjectID + "@" + n.address
+	for _, row := range []struct {
+		name, stable, method string
+		canary               expose.Contract
+		want                 error
+	}{
+		{"unused", answering, "stock", expose.Plain, nil},
+		{"in use", answering, "lookup", expose.Plain, ErrDisagreement},
+		{"may be retried", answering, "stock", expose.Idempotent, ErrDisagreement},
+		{"no answer", "PYRO:shop@127.0.0.1:1", "stock", expose.Plain, ErrDisagreement},
+	} {
+		join := func(member, at string, contract map[string]expose.Contract) error {
+			_, err := c.Join(t.Context(), row.name, uri(at), JoinOptions{Member: member, Contract: contract})
+			return err
+		}
+		stable := join("stable", row.stable, nil)
+		canary := join("canary", "PYRO:canary@127.0.0.1:1", map[string]expose.Contract{row.method: row.canary})
+		_, left := c.Leave(t.Context(), row.name, "canary")
+		if err := errors.Join(stable, canary, left); err != nil {
+			t.Fatal(err)
+		}
+		err := join("next", "PYRO:next@127.0.0.1:1", map[string]expose.Contract{row.method: expose.ReadOnly})
+		if !errors.Is(err, row.want) {
+			t.Errorf("%s: got %v, want %v", row.name, err, row.want)
+		}
 	}
 }

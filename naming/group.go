@@ -79,7 +79,7 @@ func (c *Client) SetDrained(ctx context.Context, group, member string, drained b
 
 // LeaveDead removes the members of a group that fail the name server's health checks, and returns
 // their number.  A group without members ceases to exist.  The error is [ErrUnknownName] if there
-// is no such group.
+// is no such group.  While others live, the last member that asks for active/standby stays.
 func (c *Client) LeaveDead(ctx context.Context, group string) (int, error) {
 	for total := 0; ; {
 		var n int

@@ -35,7 +35,7 @@ func (n *Node) serveClients(ctx context.Context, group *services) error {
 	raft := n.raft.Load()
 	n.names = nameserver.NewServer(raft, nameserver.ServerOptions{
 		URI: n.uri, Guard: n.guard, Leader: raft.LeaderAddress, Consistency: n.cfg.Consistency,
-		Events: n.daemon.URI(events.ObjectID), Route: n.cfg.Route, Callers: n.callerReports(), Logger: n.log,
+		Events: n.daemon.URI(events.ObjectID), Route: n.cfg.Route, Callers: n.callerReports(), Proxy: n.dial, Logger: n.log,
 	})
 	routed := newRegisteredGroups(n.metrics.routed, n.isRegistered)
 	n.router = failover.NewRouter(n.names.Groups(), failover.Options{SilenceTimeout: keepaliveTimeout(n.cfg.Profile), Proxy: n.dial, Observer: routed, Logger: n.log})

@@ -1,11 +1,15 @@
 package nameserver
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
+	"sync/atomic"
 
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/protocol/errcode"
@@ -68,6 +72,57 @@ func joinWithContract(v *fsm.View, join fsm.Command, contract map[string]string,
 		Conditions: []fsm.Condition{{Name: join.Name, Revision: g.Version}},
 		Steps:      []fsm.Command{join, {Kind: fsm.KindSetTags, Name: join.Name, Tags: withContract(g.Tags, all)}},
 	}, nil
+}
+
+// onlyLeftoversDiffer reports whether contract differs from the group's, but only in plain methods that
+// no other member has any more, as after the rollback of a canary.  Replacing those is safe, since no
+// client retries a call that it has sent to that canary.  The members themselves say what they have, and
+// one that does not answer may have any method.
+func (s *Server) onlyLeftoversDiffer(ctx context.Context, v *fsm.View, join fsm.Command, contract map[string]string) bool {
+	g, _ := v.Group(join.Name)
+	var disputed []string
+	for method, old := range groupContract(g.Tags) {
+		if wanted, has := contract[method]; !has || wanted == old {
+			continue
+		}
+		if old != expose.Plain.String() {
+			return false
+		}
+		disputed = append(disputed, method)
+	}
+	if len(disputed) == 0 {
+		return false
+	}
+	var others []string
+	for _, m := range g.Members {
+		if m.ID != join.Member.ID && !m.IsDead() {
+			others = append(others, m.URI)
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout/2) // clients soon give a slow node up
+	defer cancel()
+	var inUse atomic.Bool
+	inParallel(others, func(_ int, uri string) {
+		if !inUse.Load() && s.mayHaveAny(ctx, uri, disputed) {
+			inUse.Store(true)
+		}
+	})
+	return !inUse.Load()
+}
+
+// mayHaveAny reports false if a member answers, and has none of the methods.
+func (s *Server) mayHaveAny(ctx context.Context, member string, methods []string) bool {
+	uri, err := python.ParseURI(member)
+	if err != nil {
+		return true
+	}
+	var offered core.Metadata
+	err = s.probes.inEitherMode(ctx, uri, func(proxy *core.Proxy) (err error) {
+		defer func() { _ = proxy.Close() }()
+		offered, err = proxy.Metadata(ctx)
+		return err
+	})
+	return err != nil || slices.ContainsFunc(methods, func(m string) bool { return slices.Contains(offered.Methods, m) })
 }
 
 // contractArg reads a dict of texts; nil stands for none.

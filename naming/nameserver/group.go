@@ -52,7 +52,8 @@ func (s *Server) join(ctx context.Context, args []any) (any, error) {
 		if err != nil {
 			return nil, err
 		}
-		if c, err = joinWithContract(v, c, contract, python.Truth(args[8])); err != nil {
+		renew := python.Truth(args[8]) || s.onlyLeftoversDiffer(ctx, v, c, contract)
+		if c, err = joinWithContract(v, c, contract, renew); err != nil {
 			return nil, err
 		}
 	}

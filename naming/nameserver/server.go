@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/outcomes"
@@ -50,6 +51,8 @@ type ServerOptions struct {
 	// Callers gets the failures of callers, for the cluster's status; nil discards them.  Its type is
 	// internal, and package server sets it.
 	Callers *outcomes.Callers
+	// Proxy is for the connections on which members say which methods they have.
+	Proxy core.ProxyOptions
 	// Route lists prefixes of names.  A stock client that looks up such a name gets this node's
 	// address, and the node proxies its calls ([failover.Router]).
 	Route  []string
@@ -81,6 +84,7 @@ type Server struct {
 	leader      func() string // may be nil
 	callers     outcomes.Callers
 	pager       pager
+	probes      *probeClient
 	summaries   *groupSummaries // a pointer, or its cleanups would keep the server and its store alive
 	warned      atomic.Int64    // Unix time of the last warning about a local address
 
@@ -102,6 +106,7 @@ func NewServer(s Store, opts ServerOptions) *Server {
 	server := &Server{
 		store: s, uri: opts.URI, events: opts.Events, route: opts.Route, guard: authorizer{opts.Guard}, log: log, changeLog: newChangeLogger(log), consistency: opts.Consistency, leader: opts.Leader,
 		pager: pager{pageBytes: pageBytes}, draining: draining, drain: drain, callers: *opts.Callers, summaries: new(groupSummaries),
+		probes: newProbeClient(opts.Proxy),
 	}
 	server.router.Store(&opts.URI)
 	return server
