@@ -125,12 +125,15 @@ func TestRemovalOfHiddenNamesAsks(t *testing.T) {
 	writeFile(t, rules, `rules: [{who: anyone, may: [admin, "remove:*", "lookup:open.*"]}]`)
 	must(t, "acl", "set", rules, "--ns", ns)
 	for _, flag := range []string{"--prefix", "--regex"} {
-		if r := cli(t, "ns", "remove", flag, "hidden.", "--ns", ns); r.code != exitFailed || !strings.Contains(r.stderr, "may not look up") {
-			t.Errorf("%s without an answer: got %+v", flag, r)
+		if r := cliInput(t, "n\n", "ns", "remove", flag, "hidden.", "--ns", ns); r.code != exitFailed || !strings.Contains(r.stderr, "may not look up") {
+			t.Errorf("%s, declined: got %+v", flag, r)
 		}
 	}
 	must(t, "ns", "remove", "--prefix", "open.", "--ns", ns) // nothing is hidden there, so it does not ask
 	if r := cliInput(t, "y\n", "ns", "remove", "--prefix", "hidden.", "--ns", ns); r.stdout != "removed 1 name\n" {
 		t.Errorf("confirmed: got %+v", r)
+	}
+	if r := cli(t, "ns", "remove", "--prefix", "hidden.", "--ns", ns); r.code != 0 || !strings.Contains(r.stderr, "warning") {
+		t.Errorf("in a script: got %+v", r)
 	}
 }
