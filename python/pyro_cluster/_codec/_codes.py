@@ -32,6 +32,7 @@ _PREFIXES = {
     "the idempotency key of the call has expired: ": Code.KEY_EXPIRED,
     "this call was answered before, and the answer is forgotten": Code.KEY_EXPIRED,
     "the router has given the call up: ": Code.TOO_MANY_CRASHES,
+    "the node is cut off: ": Code.CUT_OFF,
     "access denied": Code.ACCESS_DENIED,
     "this server requires TLS": Code.TLS_REQUIRED,
 }
