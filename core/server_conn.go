@@ -53,6 +53,7 @@ type serverConn struct {
 	undecided        *Visitor                                  // set while openForwarderLate may still open a forwarder
 	namedObject      atomic.Pointer[string]                    // the object named in CONNECT, for other goroutines; nil before that
 	dismissed        atomic.Bool                               // set by Daemon.DismissClients to drain this connection alone
+	isVisitor        atomic.Bool                               // it has asked for an object that the daemon does not have
 	checksHealth     atomic.Bool                               // the client is a monitor, see Proxy.CheckHealth
 	sendNotice       atomic.Pointer[func(notice []byte) error] // nil before the handshake, and unless multiplexed
 }

@@ -36,20 +36,21 @@ type Daemon struct {
 	workers workerPool   // its stack mark is also used by runMarked
 	unknown CallObserver // observer of calls of unknown objects; nil without an Observer
 
-	objects    sync.Map                    // id to *object
-	version    atomic.Uint64               // incremented when objects changes
-	pointers   sync.Map                    // registered pointer to its id
-	formats    map[uint8]python.Serializer // serializers for Pyro5, keyed by id, with autoproxying
-	formats4   map[uint8]python.Serializer // serializers for Pyro4, keyed by id, with autoproxying
-	stopped    chan struct{}               // closed by Close
-	served     chan struct{}               // closed when Serve has returned
-	draining   atomic.Bool
-	running    sync.WaitGroup // connections and oneway calls
-	watchdog   watchdog
-	latest     atomic.Pointer[serverConn] // see serverConn.isAlone
-	streams    streamTable
-	replyCache *replycache.Store
-	losses     forwardedLosses
+	objects         sync.Map                    // id to *object
+	version         atomic.Uint64               // incremented when objects changes
+	pointers        sync.Map                    // registered pointer to its id
+	formats         map[uint8]python.Serializer // serializers for Pyro5, keyed by id, with autoproxying
+	formats4        map[uint8]python.Serializer // serializers for Pyro4, keyed by id, with autoproxying
+	stopped         chan struct{}               // closed by Close
+	served          chan struct{}               // closed when Serve has returned
+	draining        atomic.Bool
+	refusesVisitors atomic.Bool    // see DismissVisitors
+	running         sync.WaitGroup // connections and oneway calls
+	watchdog        watchdog
+	latest          atomic.Pointer[serverConn] // see serverConn.isAlone
+	streams         streamTable
+	replyCache      *replycache.Store
+	losses          forwardedLosses
 
 	handshakes  *handshake.Queue // limits concurrent TLS handshakes
 	acceptFails atomic.Bool      // the latest Accept has failed

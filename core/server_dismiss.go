@@ -6,13 +6,27 @@ import "slices"
 // daemon goes on accepting new ones.  That includes the Pyro4 clients that have named no object.  It
 // returns at once, and areGone reports whether all those connections have ended.
 func (d *Daemon) DismissClients(object string) (areGone func() bool) {
+	return d.dismiss(func(c *serverConn) bool {
+		// A client of Pyro4 that wants no metadata names no object, and may call any.
+		named := c.namedObject.Load()
+		return named != nil && (*named == object || *named == "")
+	})
+}
+
+// DismissVisitors ends [DaemonOptions].Forward for good, as Shutdown would, while the daemon goes on
+// serving its own objects.  It returns at once, and areGone reports whether the connection of every
+// [Visitor] has ended.
+func (d *Daemon) DismissVisitors() (areGone func() bool) {
+	d.refusesVisitors.Store(true)
+	return d.dismiss(func(c *serverConn) bool { return c.isVisitor.Load() })
+}
+
+func (d *Daemon) dismiss(selects func(*serverConn) bool) (areGone func() bool) {
 	var dismissed []*serverConn
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for c := range d.conns {
-		// A client of Pyro4 that wants no metadata names no object, and may call any.
-		named := c.namedObject.Load()
-		if named == nil || (*named != object && *named != "") {
+		if !selects(c) {
 			continue
 		}
 		c.dismissed.Store(true)

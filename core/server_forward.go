@@ -166,6 +166,10 @@ func (c *serverConn) visitor(m wire.Message, s python.Serializer, handshake any)
 // openForwarder gets a Forwarder for a client whose object is not local.  It returns the metadata
 // and the handshake response for the client.
 func (c *serverConn) openForwarder(call *servedCall, v *Visitor) (*object, any, error) {
+	c.isVisitor.Store(true) // first, so that DismissVisitors either finds the connection or refuses it
+	if c.daemon.refusesVisitors.Load() {
+		return nil, nil, errors.New(errcode.ReasonDraining)
+	}
 	if v == nil {
 		return nil, nil, errors.New(errcode.ReasonUnknownObject)
 	}

@@ -71,3 +71,32 @@ func TestShutdownReadsOnBehindAFailedOnewayCall(t *testing.T) {
 		t.Errorf("%d of 20 calls were forwarded, and Shutdown returns %v", forwarded.Load(), err)
 	}
 }
+
+func TestDismissedVisitorFinishesItsBacklog(t *testing.T) {
+	t.Parallel()
+	var ran atomic.Int32
+	goOn := make(chan struct{})
+	d := serveBacklog(t, 5, func(context.Context) error {
+		<-goOn
+		ran.Add(1)
+		return nil
+	})
+	areGone := d.DismissVisitors()
+	for object, isServed := range map[string]bool{"elsewhere": false, "Pyro.Daemon": true} {
+		p := NewProxy(d.URI(object), ProxyOptions{})
+		defer p.Close()
+		if err := p.Ping(t.Context()); (err == nil) != isServed {
+			t.Errorf("a new client of %s gets %v", object, err)
+		}
+	}
+	if areGone() {
+		t.Error("the visitor is gone before its calls have run")
+	}
+	close(goOn)
+	for ran.Load() < 5 && !areGone() {
+		time.Sleep(10 * time.Millisecond)
+	}
+	if ran.Load() != 5 {
+		t.Errorf("%d calls have run, want 5", ran.Load())
+	}
+}

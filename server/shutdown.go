@@ -18,7 +18,8 @@ const (
 	drainTimeout    = 20 * time.Second       // limit for the calls that the node has accepted, as in pc.serve
 	transferReserve = 2 * time.Second        // the part of stopTimeout that is reserved for the leadership transfer
 	redirectGrace   = 500 * time.Millisecond // time for clients to connect after a lookup has sent them here
-	handOverTimeout = 5 * time.Second        // limit for the leadership transfer
+	drainPoll       = 5 * time.Millisecond
+	handOverTimeout = 5 * time.Second // limit for the leadership transfer
 )
 
 // shutdown stops the services in the reverse order of their start.  Close skips it, or cuts it short.
@@ -35,25 +36,30 @@ func (n *Node) shutdown(group *services) error {
 	defer cancelStop()
 	finishing, cancelFinish := context.WithTimeout(stopping, stopTimeout-transferReserve)
 	defer cancelFinish()
+	draining, cancelDrain := context.WithTimeout(stopping, drainTimeout)
+	defer cancelDrain()
+
+	// The gateway stops at once, or it would accept calls for which no time is left.
+	var byHTTP sync.WaitGroup
+	byHTTP.Go(func() { n.drainGateway(draining) })
 
 	// Clients that were sent here just before would get an error if nobody listened.
 	var graceEnds time.Time
-	if n.redirectLookups(finishing) {
+	if len(n.cfg.Route) > 0 && n.redirectLookups(draining) {
 		graceEnds = time.Now().Add(redirectGrace)
 	}
-	// The gateway stops at once, or it would accept calls for which no time is left.
-	var byHTTP sync.WaitGroup
-	byHTTP.Go(func() { n.drainGateway(finishing) })
 
 	// Only the leader serves consumer groups, so its port stays open until another node leads.
 	raft := n.raft.Load()
 	if raft.IsLeader() && len(raft.LocalView().Nodes()) > 1 {
-		n.awaitReplicatedCalls(finishing)
+		n.drainForwarded(draining, graceEnds)
 		resume := n.pauseObjects(finishing)
 		raft.StepDown(stopping)
 		resume()
 	}
-	n.drain(stopping, graceEnds)
+	n.events.Drain(draining) // callbacks may call this node, so the port is still open
+	deadline.Sleep(n.aborted, time.Until(graceEnds))
+	n.closePort(finishing)
 	byHTTP.Wait()
 	n.names.Flush()
 
@@ -70,12 +76,18 @@ func (n *Node) shutdown(group *services) error {
 	return nil
 }
 
-// awaitReplicatedCalls gives the calls that a leader has accepted their whole drainTimeout.  A change
-// of leader would run them again.
-func (n *Node) awaitReplicatedCalls(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, drainTimeout)
-	defer cancel()
-	n.conductor.AwaitCalls(ctx)
+// drainForwarded refuses new calls of routed and replicated objects, and waits for the accepted ones,
+// which a change of leader could run again.  Names and events are still served meanwhile.
+func (n *Node) drainForwarded(ctx context.Context, graceEnds time.Time) {
+	if graceEnds.IsZero() {
+		n.redirectLookups(ctx) // for replicated objects
+	}
+	deadline.Sleep(ctx, time.Until(graceEnds))
+	n.conductor.Drain()
+	areGone := n.daemon.DismissVisitors()
+	for !areGone() && ctx.Err() == nil {
+		deadline.Sleep(ctx, drainPoll)
+	}
 }
 
 // pauseObjects holds back new calls of replicated objects, and waits for the running ones, whichever
@@ -91,15 +103,11 @@ func (n *Node) pauseObjects(ctx context.Context) (resume func()) {
 	return func() {}
 }
 
-// drain moves the clients to other nodes while the registry still works.  The port stays open until
-// graceEnds.
-func (n *Node) drain(ctx context.Context, graceEnds time.Time) {
+// closePort moves the clients to other nodes while the registry still works.  Their calls have a time
+// limit of their own, since one may have begun at the end of the earlier steps.
+func (n *Node) closePort(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, drainTimeout)
 	defer cancel()
-	var callbacks sync.WaitGroup
-	defer callbacks.Wait()
-	callbacks.Go(func() { n.events.Drain(ctx) })
-	deadline.Sleep(n.aborted, time.Until(graceEnds))
 
 	// Calls that wait for a lock return, and are retried at other nodes.
 	n.names.Drain()
@@ -116,19 +124,14 @@ func (n *Node) drainGateway(ctx context.Context) {
 	if g == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, drainTimeout)
-	defer cancel()
 	if err := g.Shutdown(ctx); err != nil {
 		n.log.Warn("calls by HTTP were cut off", "requests", g.RequestsCutOff(), "error", err)
 	}
 }
 
-// redirectLookups makes lookups of routed names return another node.  It reports false if no names
-// are routed, or no other node is ready.
+// redirectLookups makes lookups of routed and replicated names return another node.  It reports false
+// if no other node is ready.
 func (n *Node) redirectLookups(ctx context.Context) bool {
-	if len(n.cfg.Route) == 0 {
-		return false
-	}
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
 	raft := n.raft.Load()

@@ -11,7 +11,6 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/jobview"
 	"github.com/pyro-cluster/pyro-cluster/internal/outcomes"
-	"github.com/pyro-cluster/pyro-cluster/internal/wait/deadline"
 )
 
 // ObjectID, "Pyro.EventService", is the id under which a daemon registers [Broker.Servant].
@@ -123,9 +122,7 @@ func (b *Broker) Drain(ctx context.Context) {
 	b.cursors.stepDown()
 	b.streams.drain()
 	b.callbacks.drain(ctx)
-	for b.cursors.pushing.Load() > 0 && ctx.Err() == nil {
-		deadline.Sleep(ctx, drainPoll)
-	}
+	b.cursors.awaitPushConsumers(ctx)
 }
 
 // Stats returns the current counters and gauges.

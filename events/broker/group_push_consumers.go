@@ -233,3 +233,16 @@ func (cs *pushConsumers) start(t *fsm.Topic, x *fsm.Cursor, l consumer, timeout 
 	})
 	return c
 }
+
+// awaitPushConsumers lets the running calls of a draining node return, for as long as there is a quorum
+// that can take their acknowledgements.
+func (cs *cursors) awaitPushConsumers(ctx context.Context) {
+	for cs.pushing.Load() > 0 {
+		checking, cancel := context.WithTimeout(ctx, viewTimeout)
+		_, err := cs.cluster.View(checking)
+		cancel()
+		if err != nil || !deadline.Sleep(ctx, leadershipPoll) {
+			return
+		}
+	}
+}

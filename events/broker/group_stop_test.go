@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"context"
 	"errors"
 	"testing"
 	"testing/synctest"
@@ -46,5 +47,46 @@ func TestDrainEndsPolls(t *testing.T) {
 		if _, err := m.take(t.Context(), m, 1, maxReadWait); !errors.Is(err, errNotLeader) {
 			t.Errorf("the poll has ended with %v, want it sent to another node", err)
 		}
+	})
+}
+
+func TestDrainNeedsNoQuorum(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := NewFakeCluster(t, "a")
+		a, l := c.Node("a"), newListener(t, c.Net)
+		l.hold = make(chan struct{})
+		a.MustCall("create_topic", "t")
+		a.MustCall("subscribe_durable", "t", "g", l.proxy())
+		a.MustCall("publish", "t", "job")
+		time.Sleep(5 * time.Second)
+		a.SetSilent(true)
+		close(l.hold)
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		a.Broker.Drain(ctx)
+		if ctx.Err() != nil {
+			t.Error("the drain has waited for an acknowledgement that nobody can commit")
+		}
+	})
+}
+
+func TestDrainCostsNoAttempt(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := NewFakeCluster(t, "a", "b")
+		a, l := c.Node("a"), newListener(t, c.Net)
+		l.hold = make(chan struct{})
+		a.MustCall("create_topic", "t")
+		a.MustCall("subscribe_durable", "t", "g", l.proxy(), "new", int64(1))
+		a.MustCall("publish", "t", "job")
+		time.Sleep(5 * time.Second)
+		time.AfterFunc(time.Second, c.Net.Node("listener:1").Cut)
+		a.Broker.Drain(t.Context())
+		a.Stop()
+		l = newListener(t, c.Net)
+		c.Lead("b")
+		time.Sleep(time.Minute)
+		l.await(t, "job")
 	})
 }

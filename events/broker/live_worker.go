@@ -19,7 +19,6 @@ const (
 	connectTimeout      = 2 * time.Second
 	callbackGracePeriod = 30 * time.Second       // how long a callback may fail before its subscription ends
 	callbackRetry       = 100 * time.Millisecond // first delay between two attempts
-	drainPoll           = 5 * time.Millisecond
 	viewTimeout         = 2 * time.Second
 )
 
@@ -206,7 +205,7 @@ func (w *worker) confirmOwnership() bool {
 // drained returns when nothing is left to deliver, or ctx ends.
 func (w *worker) drained(ctx context.Context) {
 	for w.queue.waiting() > 0 || w.calling.Load() {
-		if !deadline.Sleep(ctx, drainPoll) {
+		if !deadline.Sleep(ctx, 5*time.Millisecond) {
 			return
 		}
 	}

@@ -57,7 +57,7 @@ func (s *Server) lookup(ctx context.Context, args []any) (any, error) {
 		return nil, asPyroError(err)
 	}
 	isRoutable := uri.Protocol == python.ProtocolObject && name != protocol.ObjectID && !s.isEvents(name)
-	if isRoutable && s.route.takes(ctx, name) {
+	if isRoutable && (s.route.takes(ctx, name) || isReplicated(v, name)) {
 		uri = *s.router.Load()
 		uri.Object = name
 	}

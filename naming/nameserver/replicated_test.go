@@ -28,6 +28,8 @@ func TestReplicatedObject(t *testing.T) {
 		call("list", dict{"bank": uriA, protocol.ObjectID: own}), // its real address, as with routes
 		call("members", nodes, "bank"),
 	})
+	s.Redirect(uri("PYRO:" + protocol.ObjectID + "@n2:9090"))
+	checkSteps(t, s, []step{call("lookup", uri("PYRO:bank@n2:9090"), "bank")})
 	s.store.Do(t, fsm.Command{Kind: fsm.KindRemoveTopics, Names: []string{protocol.ReplicatedPrefix + "bank"}})
 	checkSteps(t, s, []step{call("lookup", uri(uriA), "bank")})
 }

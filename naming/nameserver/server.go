@@ -122,8 +122,8 @@ func loggerOr(l *slog.Logger) *slog.Logger {
 // errDraining ends long polls when the node shuts down.
 var errDraining = errors.New("the node stops")
 
-// Redirect makes lookups of routed names ([ServerOptions].Route) return another node, given by the
-// URI of its name server.  Call it before this node shuts down.
+// Redirect makes lookups of replicated and routed names ([ServerOptions].Route) return another node, given
+// by the URI of its name server.  Call it before this node shuts down.
 func (s *Server) Redirect(to python.URI) { s.router.Store(&to) }
 
 // Drain ends all long polls, so that their clients move to another node.

@@ -106,10 +106,6 @@ func (c *client) Close() error {
 func (c *client) Forward(ctx context.Context, r *core.Forwarded) error {
 	outdated := c.beginCall(r.IsOneway())
 	defer c.endCall()
-	if !c.service.isStopping.Load() {
-		c.service.accepted.Add(1)
-		defer c.service.accepted.Add(-1)
-	}
 	if r.IsBound() {
 		return python.TypeError.New("%s is replicated, and has no item streams", c.object)
 	}

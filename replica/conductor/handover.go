@@ -57,24 +57,6 @@ func (s *Service) HandOver(ctx context.Context) (resume func(), err error) {
 	}
 }
 
-// AwaitCalls is for the start of a leader's shutdown.  It waits for the calls that this node has accepted
-// so far, until ctx or the leadership ends.  Unlike [Service.HandOver] it holds no call back, so it may
-// take long.
-func (s *Service) AwaitCalls(ctx context.Context) {
-	s.isStopping.Store(true)
-	for s.accepted.Load() > 0 && s.drivesObjects() {
-		if !deadline.Sleep(ctx, quiescePoll) {
-			return
-		}
-	}
-}
-
-func (s *Service) drivesObjects() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return len(s.supervisors) > 0
-}
-
 func (s *Service) pauseAllLocked() *handover {
 	paused, resume := context.WithCancel(context.Background())
 	idle, reached := context.WithCancel(paused)

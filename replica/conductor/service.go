@@ -101,8 +101,6 @@ type Service struct {
 	retryCtx    context.Context
 	stopRetries context.CancelFunc
 	lastContact atomic.Pointer[time.Time] // last contact with a leader; nil until Drain is called
-	accepted    atomic.Int64              // running calls of this node's clients that began before isStopping
-	isStopping  atomic.Bool
 
 	mu          sync.Mutex                 // guards what follows
 	supervisors map[string]*supervisor     // keyed by object name; empty unless this node leads
