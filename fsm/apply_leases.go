@@ -92,18 +92,20 @@ func (t *txn) unlock(name, lease string) int {
 // setClaims replaces the claims of a lock, and takes ownership of the slice.  The first claim
 // becomes the holder.
 func (t *txn) setClaims(old Lock, claims []Claim) {
+	// The history gets copies, since a pointer into a slice would keep the whole queue in memory.
 	var before, now *Claim
 	if len(old.Claims) > 0 {
-		before = &old.Claims[0]
+		before = new(old.Claims[0])
 	}
 	if len(claims) == 0 {
 		t.locks = t.locks.remove(old.Name)
 	} else {
-		now = &claims[0]
-		if now.Fence == 0 {
-			now.Fence, now.Since = t.revision, t.time
-			t.touch(Subject{Kind: AboutClaim, Name: old.Name, Lease: now.Lease})
+		holder := &claims[0]
+		if holder.Fence == 0 {
+			holder.Fence, holder.Since = t.revision, t.time
+			t.touch(Subject{Kind: AboutClaim, Name: old.Name, Lease: holder.Lease})
 		}
+		now = new(*holder)
 		t.locks = t.locks.put(old.Name, &Lock{Name: old.Name, Claims: claims})
 	}
 	if before == nil || now == nil || *before != *now {

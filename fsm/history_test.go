@@ -46,3 +46,17 @@ func TestHistoryIsBounded(t *testing.T) {
 		check(step.when, step.want)
 	}
 }
+
+func TestHistoryDoesNotPinQueuesOfLocks(t *testing.T) {
+	t.Parallel()
+	s := New()
+	lease := Lease{ID: "a", TTL: time.Minute}
+	apply(t, s, Command{Kind: KindSetFormat, Format: Format}, Command{Kind: KindGrantLease, Lease: lease},
+		Command{Kind: KindLock, Name: "l", Lease: lease})
+	lock, _ := s.View().locks.get("l")
+	apply(t, s, Command{Kind: KindEndLeases, Names: []string{"a"}})
+	changes := s.View().history.changes
+	if first := &lock.Claims[0]; changes[0].Claim == first || changes[1].OldClaim == first {
+		t.Error("a change points into the queue")
+	}
+}
