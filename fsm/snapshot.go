@@ -34,6 +34,8 @@ package fsm
 const (
 	snapshotMagic   = "pyrofsm"
 	snapshotVersion = 13 // versions 1 to 12 can be read too
+
+	versionOfFormat0 = 4 // each later format has the next version
 )
 
 type head struct {

@@ -18,7 +18,8 @@ type sharer struct {
 
 func newSharer(current *View) *sharer {
 	s := &sharer{current: current}
-	s.texts.edit, s.lists.edit, s.entries.edit = 1, 1, 1 // no view has these trees, so they change in place
+	// No view has these trees, so they change in place.
+	s.texts.edit, s.lists.edit, s.entries.edit = editBuild, editBuild, editBuild
 	return s
 }
 

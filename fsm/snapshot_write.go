@@ -15,35 +15,17 @@ func (v *View) Persist(w io.Writer) error {
 	sum := crc32.New(castagnoli)
 	sw := &snapshotWriter{w: bufio.NewWriterSize(io.MultiWriter(sum, w), 64<<10), sum: sum, enc: newEncoder()}
 	sw.write([]byte(snapshotMagic))
-	version, entry, member, result, subscriber, cursor := byte(snapshotVersion), codeEntry, codeMember, codeResult, codeSubscriber, codeCursor
-	if v.format < 9 {
-		version = 12
-	}
-	if v.format < 8 {
-		version = 11
-	}
-	if v.format < 7 {
-		version = 10
-	}
-	if v.format < 6 {
-		version = 9
-	}
-	if v.format < 5 {
-		version = 8
-	}
-	if v.format < 4 {
-		version = 7
-	}
+	sw.write([]byte{v.format + versionOfFormat0})
+	entry, member, result, subscriber, cursor := codeEntry, codeMember, codeResult, codeSubscriber, codeCursor
 	if v.format < 3 {
-		version, subscriber, cursor = 6, codeSubscriber6, codeCursor6
+		subscriber, cursor = codeSubscriber6, codeCursor6
 	}
 	if v.format < 2 {
-		version, result = 5, codeResult5
+		result = codeResult5
 	}
 	if v.format == 0 {
-		version, entry, member = 4, codeEntry4, codeMember4
+		entry, member = codeEntry4, codeMember4
 	}
-	sw.write([]byte{version})
 	put(sw, codeHead, &head{
 		index: v.index, revision: v.revision, clusterID: v.clusterID, time: v.time, tickets: v.sessions.tickets,
 		entries: uint64(v.entries.len()), groups: uint64(v.groups.len()),
