@@ -59,6 +59,7 @@ func (t topicTxn) putTopic(c *Command) {
 	if old, ok := t.topics.get(c.Name); ok {
 		changed = *old
 	}
+	t.markSpared(&changed, c.Limits.Bytes)
 	changed.Limits, changed.Settings = c.Limits, c.Settings
 	t.retain(&changed)
 	t.setTopic(&changed)
@@ -89,6 +90,7 @@ func (t topicTxn) removeTopics(names []string) (n int) {
 		for _, c := range old.cursors.all() {
 			t.forgetAllFailures(c)
 		}
+		t.forgetSpared(old)
 		t.topics = t.topics.remove(name)
 		t.touch(Subject{Kind: AboutTopic, Name: name})
 		t.writes = append(t.writes, Write{Topic: old.Created, Removed: true})
@@ -227,8 +229,8 @@ func (t topicTxn) retain(topic *Topic) {
 		_, s := topic.segments.first()
 		old := l.Age > 0 && t.time-s.Ended >= int64(l.Age)
 		large := l.Bytes > 0 && topic.Bytes > l.Bytes && topic.segments.len() > 1
-		if large && t.format >= sparingFormat {
-			large = !topic.needs(s)
+		if large {
+			large = !t.spares(topic, s)
 		}
 		if s.Last >= topic.First && !old && !large {
 			return

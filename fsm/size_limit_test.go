@@ -45,6 +45,9 @@ func TestNewSizeLimitKeepsWhatFits(t *testing.T) {
 			if topic.First > 300 {
 				most = tt.limit + tt.excess
 			}
+			if isBelowOneSegment := tt.limit < minSegmentBytes; isBelowOneSegment && topic.First > 301 {
+				least = 0 // the segments that are written under the limit are not spared
+			}
 			if topic.Bytes < least || topic.Bytes > most {
 				t.Fatalf("%+v: got %d bytes after event %d, want %d to %d", tt, topic.Bytes, topic.Last, least, most)
 			}
@@ -60,5 +63,32 @@ func TestSizeLimitOfFormat8DropsWholeSegments(t *testing.T) {
 	t.Parallel()
 	if first := newSizedTopic(t, 8, 20_000, 5<<20).publish().First; first != 301 {
 		t.Errorf("the first event is %d, want 301", first)
+	}
+}
+
+func TestUnchangedSizeLimitHolds(t *testing.T) {
+	t.Parallel()
+	for limit, largeEvent := range map[uint64]int{100_000: 2000, 1 << 20: 300_000} {
+		s := sizedTopic{t: t, state: New()}
+		apply(t, s.state, Command{Kind: KindSetFormat, Format: Format})
+		for i := range 1000 {
+			s.data = make([]byte, 2000)
+			if i%100 == 0 {
+				s.data = make([]byte, largeEvent)
+				apply(t, s.state, Command{Kind: KindPutTopic, Name: "t", Limits: Limits{Bytes: limit}})
+			}
+			if got := s.publish().Bytes; got > limit {
+				t.Fatalf("got %d bytes, want at most %d", got, limit)
+			}
+		}
+	}
+}
+
+func TestRemovedTopicLeavesNoMark(t *testing.T) {
+	t.Parallel()
+	s := newSizedTopic(t, Format, 300, 50_000)
+	apply(t, s.state, Command{Kind: KindRemoveTopics, Names: []string{"t"}})
+	for d := range s.state.View().Documents("") {
+		t.Errorf("%s is left", d.Name)
 	}
 }

@@ -37,8 +37,8 @@ type Limits struct {
 	// Age is the retention time, by the timestamps of the leaders.  An event may stay a sixteenth
 	// longer, and until the next command.
 	Age time.Duration
-	// Bytes limits the total size of the segments.  Up to a sixteenth less may be retained.  A segment
-	// that is larger than a sixteenth stays, even above the limit, until that is true without it.
+	// Bytes limits the total size of the segments.  Up to one segment less may be retained.  A large
+	// segment from before the limit stays, even above it, until the others hold all but a sixteenth.
 	Bytes  uint64
 	Events uint64
 }
@@ -105,20 +105,6 @@ func (l *Limits) isFull(s *Segment, now int64) bool {
 		most = min(most, max(l.Bytes/segmentShare, minSegmentBytes))
 	}
 	return s.Bytes >= most || (l.Age > 0 && now-s.Begun >= int64(l.Age)/segmentShare)
-}
-
-// sparingFormat is the format from which the size limit spares a segment that [Topic.needs].
-const sparingFormat = 9
-
-// needs reports whether the oldest segment must stay although the topic exceeds its size limit.  A
-// segment from before the limit may hold nearly all events, so dropping it could empty the topic.
-func (t *Topic) needs(oldest *Segment) bool {
-	share := t.Limits.Bytes / segmentShare
-	// Any segment exceeds its share by a part of its last event, which is no reason to exceed the limit.
-	averageEvent := oldest.Bytes / max(oldest.Last-oldest.First+1, 1)
-	isOversized := oldest.Bytes-averageEvent > share
-	othersSuffice := t.Bytes-oldest.Bytes >= t.Limits.Bytes-share
-	return isOversized && !othersSuffice
 }
 
 // Expired reports whether the topic has events that are too old at the given time, in nanoseconds
