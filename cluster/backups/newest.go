@@ -26,7 +26,7 @@ func Newest(dir string) (string, error) {
 	var sound []soundBackup
 	mayBeNewest := true // until a name that is not from the future has been seen
 	for _, e := range slices.Backward(entries) {
-		if _, isBackup := backupname.Time(e.Name()); !isBackup {
+		if !isBackup(e.Name()) {
 			continue
 		}
 		path := filepath.Join(dir, e.Name())

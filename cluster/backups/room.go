@@ -7,8 +7,10 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/backupname"
 )
 
 var errNoRoom = errors.New("the disk has no room for a backup with events")
@@ -24,7 +26,12 @@ func (s *Saver) takeWithRoom(ctx context.Context, backup func(context.Context) (
 	for t := range b.View.Topics("") {
 		uncompressed += int64(t.Bytes)
 	}
-	if s.shortage(uncompressed) == 0 {
+	state, err := (&Backup{View: b.View}).WriteTo(untilDone{ctx, io.Discard})
+	if err != nil {
+		b.Release()
+		return nil, err
+	}
+	if s.shortage(state+uncompressed) == 0 {
 		return b, nil
 	}
 	// Before anything is deleted, a dry run shows the real size, and that the events can be read.  It
@@ -37,20 +44,27 @@ func (s *Saver) takeWithRoom(ctx context.Context, backup func(context.Context) (
 	if err != nil {
 		return nil, err
 	}
-	if err := s.makeRoom(size); err != nil {
+	err = s.makeRoom(size)
+	// Only events are refused for the sake of the reserve.  The user has no way to leave the state out.
+	_, free, _ := s.diskSpace()
+	fitsInReserve := size <= free && s.shortage(uncompressed) == 0
+	if err != nil && !fitsInReserve {
 		b.Release()
 		return nil, err
 	}
 	return b, nil
 }
 
+func (s *Saver) diskSpace() (size, free int64, err error) {
+	if s.space != nil {
+		return s.space(s.Dir)
+	}
+	return storage.DiskSpace(s.Dir)
+}
+
 // shortage returns how many more bytes must be free before a backup of that size is written.
 func (s *Saver) shortage(need int64) int64 {
-	look := s.space
-	if look == nil {
-		look = storage.DiskSpace
-	}
-	size, free, err := look(s.Dir)
+	size, free, err := s.diskSpace()
 	if err != nil {
 		return 0 // if the free space is unknown, just try to write
 	}
@@ -62,7 +76,7 @@ func (s *Saver) shortage(need int64) int64 {
 // makeRoom removes old backups, but never the newest one, until the disk has room for the next.  It
 // removes none if all of them would not be enough.
 func (s *Saver) makeRoom(need int64) error {
-	for old := s.olderThanNewest(1); ; old = old[1:] {
+	for old := s.expendable(); ; old = old[1:] {
 		shortage := s.shortage(need)
 		if shortage == 0 {
 			return nil
@@ -71,12 +85,48 @@ func (s *Saver) makeRoom(need int64) error {
 			return fmt.Errorf("%w: it takes %d bytes, %d more must be free, and removing old backups would free only %d",
 				errNoRoom, need, shortage, removable)
 		}
+		if _, free, _ := s.diskSpace(); free < s.awaitedFree {
+			return fmt.Errorf("%w: %d more bytes must be free, and removing an old backup freed nothing: "+
+				"look for hard links and file system snapshots", errNoRoom, shortage)
+		}
 		s.Logger.Warn("an old backup is removed early, since the disk has no room for the next",
 			"dir", s.Dir, "file", old[0], "missing_bytes", shortage)
-		if err := s.remove(old[0]); err != nil {
+		if err := s.removeEarly(old[0]); err != nil {
 			return err
 		}
 	}
+}
+
+// expendable returns the files that may be removed before the next backup exists, the oldest first.
+func (s *Saver) expendable() []string {
+	old := s.olderThanNewest(1)
+	if !slices.ContainsFunc(old, backupname.IsFromFuture) {
+		return old
+	}
+	// Only its content shows whether a backup with a name from the future is the newest.
+	newest, err := Newest(s.Dir)
+	if err != nil {
+		return slices.DeleteFunc(old, backupname.IsFromFuture)
+	}
+	return slices.DeleteFunc(old, func(name string) bool { return name == filepath.Base(newest) })
+}
+
+// blockBytes is the size below which a file may take no room of its own.
+const blockBytes = 4096
+
+// removeEarly removes a file, and notes if that frees nothing.
+func (s *Saver) removeEarly(name string) error {
+	size := s.sizeOf([]string{name})
+	_, before, _ := s.diskSpace()
+	if err := s.remove(name); err != nil {
+		return err
+	}
+	s.awaitedFree = 0
+	if _, after, _ := s.diskSpace(); after <= before && size >= blockBytes {
+		// Some file systems free the room later.  Other writers may have taken a part of it by then.
+		s.awaitedFree = after + size/2
+	}
+	return nil
 }
 
 // sizeOf returns the total size of those files that still exist.

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/atomicfile"
+	"github.com/pyro-cluster/pyro-cluster/internal/sys/flock"
 )
 
 // Save atomically creates or replaces the file at path with the output of write.  After an error or a
@@ -71,6 +72,8 @@ func replace(path string, write func(io.Writer) error) (info Info, err error) {
 	if err != nil {
 		return info, err
 	}
+	// The lock keeps a [Saver] from removing the file.  A file system without locks still gets its backup.
+	_ = flock.Lock(f)
 	if err = write(f); err == nil {
 		err = f.Sync()
 	}

@@ -10,7 +10,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -33,6 +32,9 @@ type Saver struct {
 	space func(path string) (size, free int64, err error) // nil means the real disk
 
 	latest atomic.Int64
+	// awaitedFree is set when removing a backup has freed nothing.  No other is removed early until the
+	// disk has that many free bytes, or a backup has been saved.
+	awaitedFree int64
 }
 
 const (
@@ -41,9 +43,6 @@ const (
 	// next.  Otherwise a node with many events would compress them without a break.
 	dryRunPause = 10
 )
-
-// saverFile matches the name of a saver's backup, and that of the temporary file that [Save] writes first.
-var saverFile = regexp.MustCompile(`^pyro-\d{8}T\d{6}Z\.backup(\.\d+\.tmp)?$`)
 
 // Run saves backups until ctx ends.
 func (s *Saver) Run(ctx context.Context, backup func(context.Context) (*Backup, error)) {
@@ -90,7 +89,7 @@ func (s *Saver) files() []string {
 	var future, past []string
 	for _, e := range entries {
 		switch name := e.Name(); {
-		case !saverFile.MatchString(name):
+		case !isBackup(name) && !isTemporary(name):
 		case backupname.IsFromFuture(name):
 			future = append(future, name)
 		default:
@@ -131,6 +130,7 @@ func (s *Saver) save(ctx context.Context, backup func(context.Context) (*Backup,
 		return err
 	}
 	s.warnOfFuture()
+	s.removeAbandoned()
 	path := filepath.Join(s.Dir, backupname.At(time.Now()))
 	info, err := Save(path, func(w io.Writer) error {
 		b, err := s.takeWithRoom(ctx, backup)
@@ -143,6 +143,7 @@ func (s *Saver) save(ctx context.Context, backup func(context.Context) (*Backup,
 	if err != nil {
 		return err
 	}
+	s.awaitedFree = 0
 	s.newest()
 	s.Logger.Info("backup saved", "file", path, "bytes", info.Size)
 	return s.prune(s.Keep)
@@ -162,17 +163,18 @@ func (u untilDone) Write(b []byte) (int, error) {
 	return u.w.Write(b)
 }
 
-// olderThanNewest returns the files that come before the newest keep backups, the oldest first.
+// olderThanNewest returns the files that come before the newest keep backups, the oldest first.  It
+// leaves out those that are being written.
 func (s *Saver) olderThanNewest(keep int) []string {
 	names := s.files()
 	for keep > 0 && len(names) > 0 {
 		last := len(names) - 1
-		if _, isBackup := backupname.Time(names[last]); isBackup {
+		if isBackup(names[last]) {
 			keep--
 		}
 		names = names[:last]
 	}
-	return names
+	return slices.DeleteFunc(names, s.isBeingWritten)
 }
 
 // prune removes all but the newest backups.

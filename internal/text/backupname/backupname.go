@@ -15,7 +15,7 @@ func At(t time.Time) string { return t.UTC().Format(layout) }
 // Time returns the time in a name, or false if it is not the name of a scheduled backup.
 func Time(name string) (time.Time, bool) {
 	t, err := time.Parse(layout, name)
-	return t, err == nil
+	return t, err == nil && At(t) == name // Parse also accepts fractions of a second
 }
 
 // IsFromFuture reports whether the time in a name is still to come.  Then either the clock that
