@@ -6,6 +6,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
 func TestExportAndImport(t *testing.T) {
@@ -91,5 +94,54 @@ func TestImportFromPipe(t *testing.T) {
 	w.Close()
 	if got := must(t, "ns", "import", fmt.Sprint("/dev/fd/", r.Fd()), "--ns", ns); got != "registered 1 name and 0 groups" {
 		t.Errorf("got %s", got)
+	}
+}
+
+func TestImportIntoExistingGroups(t *testing.T) {
+	t.Parallel()
+	_, ns := startNode(t, t.TempDir())
+	must(t, "ns", "join", "bank", "PYRO:a@localhost:1", "--ns", ns)
+	must(t, "ns", "set-metadata", "bank", "prod", "--ns", ns)
+	must(t, "ns", "join", "pair", "PYRO:a@localhost:1", "--ns", ns)
+	must(t, "ns", "join", "pair", "PYRO:a@localhost:2", "--style", "primary", "--ns", ns)
+	before := must(t, "ns", "export", "--ns", ns)
+	for _, tt := range []struct {
+		input string
+		code  int
+	}{
+		{before, exitOK},
+		{`{"name":"bank","tags":["prod","prod"]}`, exitOK},
+		{`{"name":"pair","members":[{"uri":"PYRO:a@localhost:1"}]}`, exitFailed},
+		{`{"name":"old","uri":"PYRO:a@localhost:9","tags":["group:bank:primary"]} {"name":"bank","tags":["test"]}`, exitFailed},
+	} {
+		r := cliInput(t, tt.input, "ns", "import", "-", "--ns", ns)
+		if after := must(t, "ns", "export", "--ns", ns); r.code != tt.code || after != before {
+			t.Errorf("%s: exit %d, %s, and left\n%s", tt.input, r.code, r.stderr, after)
+		}
+	}
+}
+
+func TestImportAfterServersWithLeases(t *testing.T) {
+	t.Parallel()
+	_, ns := startNode(t, t.TempDir())
+	c, err := naming.NewClient([]string{ns}, naming.ClientOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	lease, err := c.Grant(t.Context(), time.Minute)
+	if err != nil {
+		t.Fatal(err)
+	}
+	uri, _ := parseURI("PYRO:a@localhost:1")
+	if _, err := c.Join(t.Context(), "shop", uri, naming.JoinOptions{Lease: lease}); err != nil {
+		t.Fatal(err)
+	}
+	must(t, "ns", "set-metadata", "shop", "contract:new", "--ns", ns)
+	const line = `{"name":"shop","tags":["contract:old","prod"],"members":[{"member":"static","uri":"PYRO:a@localhost:2"}]}`
+	r := cliInput(t, line, "ns", "import", "-", "--ns", ns)
+	got := must(t, "ns", "export", "--ns", ns)
+	if r.code != exitOK || !strings.Contains(got, `["contract:new","prod"]`) || !strings.Contains(got, "static") {
+		t.Errorf("exit %d, %s, and left %s", r.code, r.stderr, got)
 	}
 }

@@ -46,6 +46,15 @@ type exportRow struct {
 	Members []exportMember `json:"members,omitempty"`
 }
 
+func (r *exportRow) leasedMembers() (n int) {
+	for _, m := range r.Members {
+		if m.Lease != "" {
+			n++
+		}
+	}
+	return n
+}
+
 // exportMember is a member that joined explicitly.  Other members are names with the tag group:NAME.
 type exportMember struct {
 	Member  string `json:"member"`
@@ -156,7 +165,7 @@ func (p Program) Import() *cobra.Command {
 		Long: `import registers what "pyro-cluster ns export" printed, or what is in the database of a stock name server (pyro5-ns -s sql:FILE, pyro4-ns as well).
 
 A name or a group that exists is left alone unless --force is given, and the exit code is 1 if it was something else.  So an import can be repeated.  Names and
-members with a lease are left out: their servers register them by themselves.`,
+members with a lease are left out: their servers register them by themselves.  A group may have more members than the file, and keeps them even with --force.`,
 		Example: `  pyro-cluster ns import names.jsonl
   pyro-cluster ns import names.sqlite`,
 		Args: p.Exactly("FILE"),
@@ -175,7 +184,7 @@ members with a lease are left out: their servers register them by themselves.`,
 			return i.report()
 		},
 	}
-	cmd.Flags().BoolVar(&force, "force", false, "replace names that exist")
+	cmd.Flags().BoolVar(&force, "force", false, "replace names that exist, and merge into groups that exist")
 	return cmd
 }
 
@@ -184,13 +193,18 @@ type importer struct {
 	Program `json:"-"`
 	cmd     *cobra.Command
 	force   bool
-	mu      sync.Mutex // protects Groups, Refused and standard error while groups are joined
+	mu      sync.Mutex // protects Groups, Refused, leftAlone and standard error during forEach
 
 	// These were there before the import.  They stay empty with --force.
 	oldNames  map[string]naming.Entry // includes the groups
 	oldGroups map[string]naming.GroupHealth
 
 	fileNames map[string]bool // the file's names that are no groups and have no lease
+	leftAlone map[string]bool // the names and groups that were refused
+	// primaryGroups has the groups that a member in the file, or the tag of a name, makes active/standby.
+	primaryGroups map[string]bool
+	// state fetches the cluster's state on first use.  Nothing else shows which members have leases.
+	state func() (*backups.Backup, error)
 
 	Names     int `json:"names"`
 	Groups    int `json:"groups"`
@@ -218,15 +232,17 @@ func (i *importer) run(rows []exportRow) error {
 	}
 	var entries []naming.Entry
 	var groups []exportRow
-	i.fileNames = map[string]bool{}
+	i.fileNames, i.leftAlone = map[string]bool{}, map[string]bool{}
+	i.primaryGroups = primaryGroups(rows, i.oldNames)
+	i.state = sync.OnceValues(func() (*backups.Backup, error) { return i.Backup(i.cmd, "") })
 	for _, r := range rows {
 		i.fileNames[r.Name] = r.URI != "" && r.Lease == ""
 		old, exists := i.oldNames[r.Name]
-		_, isGroup := i.oldGroups[r.Name]
 		switch {
 		case r.Lease != "":
 			i.Leased++
-		case r.URI == "" && (isGroup || !exists):
+		case r.URI == "":
+			i.Leased += r.leasedMembers()
 			groups = append(groups, r)
 		case !exists:
 			uri, err := i.URI(r.URI)
@@ -240,15 +256,24 @@ func (i *importer) run(rows []exportRow) error {
 			i.refuse(r.Name, "registered as "+old.URI.String())
 		}
 	}
+	// The groups are compared first, because registering a name with a group's tag changes that group.
+	if err := i.forEach(ctx, c, groups, i.reduceToMissing); err != nil {
+		return err
+	}
+	groups = slices.DeleteFunc(groups, func(r exportRow) bool { return i.leftAlone[r.Name] })
+	entries = i.refuseJoiners(entries)
 	if err := c.RegisterAll(ctx, entries, !i.force); err != nil {
 		return i.Answer(err)
 	}
 	i.Names, i.Groups = len(entries), len(groups)
-	return i.join(ctx, c, groups)
+	return i.forEach(ctx, c, groups, i.joinAll)
 }
 
 // refuse reports a name that is left alone, and what it is.
 func (i *importer) refuse(name, is string) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	i.leftAlone[name] = true
 	i.Refused++
 	fmt.Fprintf(i.cmd.ErrOrStderr(), "%s is %s\n", strings.Join(strings.Fields(name), " "), is)
 }
@@ -257,24 +282,24 @@ func (i *importer) refuse(name, is string) {
 // batch them.
 const importWorkers = 64
 
-func (i *importer) join(ctx context.Context, c *naming.Client, groups []exportRow) error {
+// groupStep is a part of the import of one group.
+type groupStep func(context.Context, *naming.Client, *exportRow) error
+
+// forEach runs a step for all groups concurrently, until one fails.
+func (i *importer) forEach(ctx context.Context, c *naming.Client, groups []exportRow, step groupStep) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var workers sync.WaitGroup
 	free := make(chan struct{}, importWorkers)
-	for _, r := range groups {
-		for _, m := range r.Members {
-			if m.Lease != "" {
-				i.Leased++
-			}
-		}
+	for n := range groups {
+		r := &groups[n]
 		free <- struct{}{}
 		workers.Go(func() {
 			defer func() { <-free }()
 			if ctx.Err() != nil {
 				return
 			}
-			if err := i.importGroup(ctx, c, r); err != nil {
+			if err := step(ctx, c, r); err != nil {
 				cancel(fmt.Errorf("group %s: %w", r.Name, i.Answer(err)))
 			}
 		})
@@ -283,29 +308,7 @@ func (i *importer) join(ctx context.Context, c *naming.Client, groups []exportRo
 	return context.Cause(ctx)
 }
 
-// importGroup creates a group, or finishes what an interrupted import has begun.
-func (i *importer) importGroup(ctx context.Context, c *naming.Client, r exportRow) error {
-	if _, exists := i.oldGroups[r.Name]; !exists {
-		return i.joinAll(ctx, c, r)
-	}
-	g, err := i.readGroup(ctx, c, r.Name)
-	if err != nil {
-		return err
-	}
-	switch result, missing := i.compare(g, r); result {
-	case unfinished:
-		r.Members = missing
-		return i.joinAll(ctx, c, r)
-	case different:
-		i.mu.Lock()
-		defer i.mu.Unlock()
-		i.Groups--
-		i.refuse(r.Name, "a group with other members or tags")
-	}
-	return nil
-}
-
-func (i *importer) joinAll(ctx context.Context, c *naming.Client, r exportRow) error {
+func (i *importer) joinAll(ctx context.Context, c *naming.Client, r *exportRow) error {
 	for _, m := range r.Members {
 		if m.Lease != "" {
 			continue
@@ -348,7 +351,7 @@ func (i *importer) report() error {
 		fmt.Fprintln(w)
 	})
 	if err == nil && i.Refused > 0 {
-		err = i.Failed(fmt.Errorf("%s left alone", i.Count(i.Refused, "name")), "replace them with --force")
+		err = i.Failed(fmt.Errorf("%s left alone", i.Count(i.Refused, "name")), "--force replaces names, and merges into groups; to replace a group, remove it first")
 	}
 	return err
 }
