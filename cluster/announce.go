@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -56,22 +57,21 @@ func (a *announcer) announce(ctx context.Context) {
 	a.members.learn(peer{a.self.ID, a.self.RaftAddress}) // this node may be or become the leader
 	ctx, cancel := context.WithTimeout(ctx, a.opts.timing.request)
 	defer cancel()
-	body := (&peer{a.self.ID, a.self.RaftAddress}).append(nil)
-	var elsewhere atomic.Pointer[error] // set if a node of Join belongs to another cluster
+	var elsewhere atomic.Pointer[error] // set if an entry of Join belongs to another cluster
 	var found atomic.Bool               // set if another node of this cluster answered
-	a.peers.visit(ctx, a.peers.all(), func(p peer) {
-		answer, err := a.members.call(ctx, p, requestAnnounce, body, nil)
-		var st status
-		switch {
-		case errors.Is(err, ErrRemoved):
-			a.fail(err)
-		case errors.Is(err, ErrWrongCluster) && p.ID == "":
-			elsewhere.Store(&err)
-		case err == nil && st.parse(answer) == nil:
-			a.members.learn(st.peer)
-			found.Store(found.Load() || st.ID != a.self.ID)
-		}
-	})
+	var calls sync.WaitGroup
+	for _, p := range a.peers.all() {
+		calls.Go(func() {
+			answered, foreign := a.announceTo(ctx, p)
+			if answered {
+				found.Store(true)
+			}
+			if foreign != nil && p.ID == "" {
+				elsewhere.Store(&foreign)
+			}
+		})
+	}
+	calls.Wait()
 	// A node that is told to join another cluster with its old data must fail instead of retrying for
 	// ever.  But another cluster may merely have taken over an address of Join, so a node that has
 	// found its own cluster keeps running.
@@ -79,6 +79,37 @@ func (a *announcer) announce(ctx context.Context) {
 		!a.dir.Identity().Restored {
 		a.fail(*err)
 	}
+}
+
+// announceTo sends this node's address to each address of a peer, and reports whether another node
+// answered.  foreign wraps [ErrWrongCluster] if all addresses but this node's own belong to other
+// clusters, and is nil otherwise.
+func (a *announcer) announceTo(ctx context.Context, to peer) (answered bool, foreign error) {
+	body := (&peer{a.self.ID, a.self.RaftAddress}).append(nil)
+	var mu sync.Mutex // guards the results and mayBeOurs
+	mayBeOurs := false
+	a.peers.visit(ctx, []peer{to}, func(p peer) {
+		answer, err := a.members.call(ctx, p, requestAnnounce, body, nil)
+		mu.Lock()
+		defer mu.Unlock()
+		var st status
+		switch {
+		case errors.Is(err, ErrRemoved):
+			a.fail(err)
+		case errors.Is(err, ErrWrongCluster):
+			foreign = err
+		case err == nil && st.parse(answer) == nil:
+			a.members.learn(st.peer)
+			answered = answered || st.ID != a.self.ID
+		default:
+			mayBeOurs = true // a member may be about to start there
+		}
+	})
+	isIncomplete := ctx.Err() != nil // the lookup may not have ended
+	if answered || mayBeOurs || isIncomplete {
+		return answered, nil
+	}
+	return false, foreign
 }
 
 // publish puts this node's addresses into the log, if they have changed.

@@ -74,10 +74,11 @@ func (f *bootstrapper) step() error {
 		return nil // this node became a member meanwhile
 	}
 	p := id.Promise
-	if via, found := wayIn(others); found {
+	if via, found := wayIn(others, p); found {
 		return f.joinBy(via)
 	}
-	// Forming gets only the time that is left, since a silent address may be that of a member.
+	// A silent address, which may be that of a member, has used up ctx.  That delays forming, often
+	// by several steps, but does not prevent it: a request may still get through.
 	switch {
 	case p == nil:
 		return f.coordinate(ctx, others, id.Round)
@@ -92,8 +93,18 @@ func (f *bootstrapper) step() error {
 	}
 }
 
-// wayIn returns a member of a cluster, and prefers one that knows a leader.
-func wayIn(others []status) (via status, found bool) {
+// wayIn returns a member of a cluster.  It prefers the cluster that this node already waits for, if p
+// is not nil, and then a member that knows a leader.
+func wayIn(others []status, p *storage.Promise) (via status, found bool) {
+	var awaited []status
+	for _, o := range others {
+		if p != nil && o.cluster == p.Cluster {
+			awaited = append(awaited, o)
+		}
+	}
+	if len(awaited) > 0 {
+		others = awaited
+	}
 	i := slices.IndexFunc(others, func(o status) bool { return o.canAdmit() })
 	if i < 0 {
 		i = slices.IndexFunc(others, func(o status) bool { return o.cluster != "" })

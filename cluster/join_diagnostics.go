@@ -121,7 +121,7 @@ func (e *joinDiagnostics) explainAwaited() []string {
 	}
 	ctx, cancel := context.WithTimeout(e.ctx, healthTimeout)
 	defer cancel()
-	if _, found := wayIn(e.peers.discover(ctx)); found {
+	if _, found := wayIn(e.peers.discover(ctx), nil); found {
 		return nil
 	}
 	return []string{fmt.Sprintf("this node waits for cluster %s, which it has begun to join, and no member answers: "+

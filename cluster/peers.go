@@ -123,14 +123,17 @@ func (l *peerList) visit(ctx context.Context, peers []peer, f func(peer)) {
 // resolve calls found for each address of a name.  If the lookup is slow it passes the name first,
 // since the dialer may reach that node while the DNS is down.
 func (l *peerList) resolve(ctx context.Context, name peer, found func(peer)) {
-	lookup := make(chan []string)
+	lookup := make(chan []string, 1)
 	go func() { lookup <- l.members.port.Resolve(ctx, name.Address) }()
 	var addresses []string
 	select {
 	case addresses = <-lookup:
 	case <-time.After(slowLookup):
 		found(name)
-		addresses = <-lookup
+		select {
+		case addresses = <-lookup:
+		case <-ctx.Done(): // Go's resolver ignores a cancellation while it waits for a silent server
+		}
 	}
 	for _, address := range addresses {
 		if address != l.self.Address {

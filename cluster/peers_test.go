@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"net"
 	"slices"
@@ -176,5 +177,69 @@ func TestNodeWaitsForVanishedCluster(t *testing.T) {
 		}
 		nodes[0] = emptied(t, nodes[0]) // as the warning advises
 		waitServing(t, nodes...)
+	})
+}
+
+// Another cluster has taken over addresses of the name, while all members were down.
+func TestNameIsForeignOnlyWithAllAddresses(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(t *testing.T) {
+		nodes := newCluster(t, 2)
+		stranger := newCluster(t, 1)[0]
+		nodes[1].Close()
+		restart := func(addresses ...string) error {
+			nodes[0].Close()
+			o := nodes[0].opts
+			o.Join, o.Advertise = []string{"all.test:9092"}, "own.test:9092"
+			o.Insecure = true
+			withDNS(&o, map[string][]string{"all.test": append(addresses, o.Listen), "own.test": {o.Listen}})
+			nodes[0] = open(t, o)
+			time.Sleep(3 * quick.request)
+			return nodes[0].Err()
+		}
+		if err := restart(stranger.Address(), nodes[1].Address()); err != nil {
+			t.Errorf("one address is foreign: the node stopped with %v", err)
+		}
+		if err := restart(stranger.Address()); !errors.Is(err, ErrWrongCluster) {
+			t.Errorf("all other addresses are foreign: got %v, want %v", err, ErrWrongCluster)
+		}
+	})
+}
+
+func TestStopDoesNotWaitForLookup(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(t *testing.T) {
+		dns, answer := context.WithTimeout(t.Context(), limit)
+		defer answer()
+		o := testOptions(t, freeAddresses(t, 1)[0], 0, []string{"silent.test:9092"})
+		o.network.LookupHost = func(context.Context, string) ([]string, error) {
+			<-dns.Done()
+			return nil, dns.Err()
+		}
+		n := open(t, o)
+		time.Sleep(2 * slowLookup)
+		n.Close()
+		if dns.Err() != nil {
+			t.Error("the node has waited for the lookup")
+		}
+	})
+}
+
+// The awaited cluster has no leader for now, and another one appears at an address of Join.
+func TestNodeKeepsWaitingForItsCluster(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(t *testing.T) {
+		nodes := newCluster(t, 2)
+		nodes[1].Close()
+		time.Sleep(quick.request)
+		addresses := freeAddresses(t, 2)
+		fresh := open(t, testOptions(t, addresses[0], 0, []string{nodes[0].Address(), addresses[1]}))
+		time.Sleep(quick.request)
+		stranger := open(t, testOptions(t, addresses[1], 1, nil))
+		time.Sleep(5 * quick.request)
+		if _, joined := stranger.members.server(fresh.ID()); joined {
+			t.Fatal("the node has joined the other cluster")
+		}
+		waitServing(t, reopen(t, nodes[1]), fresh)
 	})
 }
