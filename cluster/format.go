@@ -30,7 +30,7 @@ func (t *term) raiseFormat() bool {
 	var others []peer
 	for _, s := range t.members.servers() {
 		if string(s.ID) != t.id {
-			others = append(others, peer{string(s.ID), string(s.Address)})
+			others = append(others, t.members.locate(s))
 		}
 	}
 	formats := gather(others, func(p peer) (uint8, error) { return t.members.format(ctx, p, question) })
@@ -82,7 +82,7 @@ func (n *Node) handleFormat(_ context.Context, _ *transport.Hello, question []by
 	return binary.AppendUvarint(nil, uint64(format)), nil
 }
 
-// format asks a node for a format.
+// format asks a node for a format, at exactly that address.
 func (m *members) format(ctx context.Context, to peer, question formatQuestion) (uint8, error) {
 	body, err := m.links.Call(ctx, to.Address, to.ID, requestFormat, []byte(question), nil)
 	if errors.Is(err, errAnswer) {

@@ -149,6 +149,12 @@ func (m *members) currentAddress(id raft.ServerID, known raft.ServerAddress) raf
 	return configured
 }
 
+// locate returns a member with its current address.  The configured one stays wrong for good after
+// two members have swapped theirs.
+func (m *members) locate(s raft.Server) peer {
+	return peer{string(s.ID), string(m.currentAddress(s.ID, s.Address))}
+}
+
 // learn records the address that a member has announced.
 func (m *members) learn(p peer) {
 	s, ok := m.server(p.ID)
@@ -190,7 +196,8 @@ func (m *members) call(ctx context.Context, p peer, kind transport.RequestKind, 
 	return m.links.Call(ctx, m.whereIs(p), p.ID, kind, body, giveUp)
 }
 
-// status asks a node for its status.  If to has no id, any node at the address may answer.
+// status asks a node for its status, at exactly that address (see [members.locate]).  If to has no id,
+// any node at the address may answer.
 func (m *members) status(ctx context.Context, to peer) (status, error) {
 	var st status
 	body, err := m.links.Call(ctx, to.Address, to.ID, requestStatus, nil, nil)

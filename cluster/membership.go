@@ -28,7 +28,8 @@ func (t *term) maintain() {
 	voters := newDeadVoters(t.opts.ReplaceDead)
 	for deadline.WaitTick(t.ctx, t.opts.timing.election/2) {
 		for _, s := range t.members.servers() {
-			if err := t.reconcile(s, ready); err != nil && t.ctx.Err() == nil {
+			err := t.reconcile(s, ready)
+			if err != nil && !errors.Is(err, errMembersChanging) && t.ctx.Err() == nil {
 				t.opts.Logger.Warn("cluster: change of members", "member", s.ID, "err", err)
 			}
 		}
@@ -53,9 +54,13 @@ func (t *term) reconcile(s raft.Server, ready map[string]int) error {
 		if id == t.id {
 			return nil // this node stops by itself
 		}
-		return t.change(func() raft.IndexFuture { return t.raft.RemoveServer(s.ID, 0, enqueueTimeout) })
+		return t.changeMember(s, func() raft.IndexFuture { return t.raft.RemoveServer(s.ID, 0, enqueueTimeout) })
 	}
-	if address := t.members.currentAddress(s.ID, s.Address); address != s.Address {
+	// A configuration cannot have an address twice.  So members that have swapped addresses keep
+	// their old ones in it, and are dialed at their announced addresses.
+	address := t.members.currentAddress(s.ID, s.Address)
+	isConfigured := slices.ContainsFunc(t.members.servers(), func(m raft.Server) bool { return m.Address == address })
+	if address != s.Address && !isConfigured {
 		return t.move(s, address)
 	}
 	if s.Suffrage == raft.Voter || id == t.id {
@@ -63,7 +68,7 @@ func (t *term) reconcile(s raft.Server, ready map[string]int) error {
 	}
 	ctx, cancel := context.WithTimeout(t.ctx, t.opts.timing.election)
 	defer cancel()
-	st, err := t.members.status(ctx, peer{id, string(s.Address)})
+	st, err := t.members.status(ctx, t.members.locate(s))
 	// A node that has applied nothing may still wait for a snapshot, however short the log is.
 	isLagging := err != nil || st.applied == 0 || st.applied+promoteWithin < t.raft.CommitIndex()
 	if isLagging || t.wantsEvents(ctx, s) {
@@ -84,7 +89,7 @@ func (t *term) reconcile(s raft.Server, ready map[string]int) error {
 // and drops an acknowledgement that arrives in between.  If the quorum needs that node, the entry is
 // committed only with the next one.  So a no-op follows it.
 func (t *term) promote(s raft.Server) error {
-	return t.change(func() raft.IndexFuture {
+	return t.changeMember(s, func() raft.IndexFuture {
 		promotion := t.raft.AddVoter(s.ID, s.Address, 0, enqueueTimeout)
 		for t.leads() {
 			if _, err := t.apply(t.ctx, fsm.Command{Kind: fsm.KindNoop}); !errors.Is(err, errNotRun) {
@@ -109,12 +114,6 @@ func (t *term) wantsEvents(ctx context.Context, s raft.Server) bool {
 
 // move writes a member's new address into the configuration, after the member answered there.
 func (t *term) move(s raft.Server, to raft.ServerAddress) error {
-	// A configuration cannot have an address twice.  So members that have swapped addresses keep
-	// their old ones in it, and are dialed at their announced addresses.
-	isTaken := slices.ContainsFunc(t.members.servers(), func(other raft.Server) bool { return other.Address == to })
-	if isTaken {
-		return nil
-	}
 	ctx, cancel := context.WithTimeout(t.ctx, t.opts.timing.election)
 	defer cancel()
 	if string(s.ID) != t.id {
@@ -123,17 +122,38 @@ func (t *term) move(s raft.Server, to raft.ServerAddress) error {
 		}
 	}
 	t.opts.Logger.Info("cluster: member has a new address", "member", s.ID, "from", s.Address, "to", to)
-	return t.put(s.ID, to, s.Suffrage)
+	return t.readdress(s, to)
 }
 
-// put writes a node into the configuration, or changes its address there.
-func (t *term) put(id raft.ServerID, a raft.ServerAddress, s raft.ServerSuffrage) error {
-	return t.change(func() raft.IndexFuture {
-		if s == raft.Voter {
-			return t.raft.AddVoter(id, a, 0, enqueueTimeout)
+// readdress changes a member's address in the configuration.
+func (t *term) readdress(s raft.Server, to raft.ServerAddress) error {
+	return t.changeMember(s, func() raft.IndexFuture {
+		if s.Suffrage == raft.Voter {
+			return t.raft.AddVoter(s.ID, to, 0, enqueueTimeout)
 		}
-		return t.raft.AddNonvoter(id, a, 0, enqueueTimeout)
+		return t.raft.AddNonvoter(s.ID, to, 0, enqueueTimeout)
 	})
+}
+
+// add writes a new node into the configuration as a nonvoter, unless it has been removed meanwhile.
+func (t *term) add(p peer) error {
+	return t.exclusively(func() error {
+		if err := t.checkNotRemoved(p.ID); err != nil {
+			return err
+		}
+		t.opts.Logger.Info("cluster: node joins", "member", p.ID, "address", p.Address)
+		return t.change(func() raft.IndexFuture {
+			return t.raft.AddNonvoter(raft.ServerID(p.ID), raft.ServerAddress(p.Address), 0, enqueueTimeout)
+		})
+	})
+}
+
+// checkNotRemoved refuses a node that has a tombstone.
+func (t *term) checkNotRemoved(id string) error {
+	if v, ok := t.view().Node(id); ok && v.Removed {
+		return fmt.Errorf("%w: %s", ErrRemoved, id)
+	}
+	return nil
 }
 
 // remove takes a node out of the cluster permanently.
@@ -142,6 +162,7 @@ func (t *term) put(id raft.ServerID, a raft.ServerAddress, s raft.ServerSuffrage
 // tombstone stops the node and makes the others refuse it, so it must not be written while a quorum
 // may need the node's vote.  If the second step is interrupted, finishRemovals does it.
 func (t *term) remove(ctx context.Context, id string) error {
+	checked := t.members.servers() // the checks below hold only for this configuration
 	s, ok := t.members.server(id)
 	if !ok {
 		switch v, known := t.view().Node(id); {
@@ -166,10 +187,15 @@ func (t *term) remove(ctx context.Context, id string) error {
 		}
 		return errNotRun // the caller retries at the next leader
 	}
-	if err := t.change(func() raft.IndexFuture { return t.raft.RemoveServer(s.ID, 0, enqueueTimeout) }); err != nil {
-		return err
-	}
-	return t.writeTombstone(ctx, id)
+	return t.exclusively(func() error {
+		if !slices.Equal(checked, t.members.servers()) {
+			return errMembersChanging
+		}
+		if err := t.change(func() raft.IndexFuture { return t.raft.RemoveServer(s.ID, 0, enqueueTimeout) }); err != nil {
+			return err
+		}
+		return t.writeTombstone(ctx, id)
+	})
 }
 
 // writeTombstone makes all nodes refuse an id.  The node learns of it when it next asks one of them
@@ -225,8 +251,8 @@ func (t *term) checkQuorumWithout(ctx context.Context, id string) error {
 
 // join adds a node as a nonvoter.  If the node is a member already, join gives it its new address.
 func (t *term) join(ctx context.Context, p peer) error {
-	if v, ok := t.view().Node(p.ID); ok && v.Removed {
-		return fmt.Errorf("%w: %s", ErrRemoved, p.ID)
+	if err := t.checkNotRemoved(p.ID); err != nil {
+		return err
 	}
 	if _, err := transport.CheckAddress(p.Address); err != nil || p.ID == "" {
 		return fmt.Errorf("cluster: join of node %q: %w", p.ID, err)
@@ -238,7 +264,7 @@ func (t *term) join(ctx context.Context, p peer) error {
 		case string(s.ID) == p.ID && string(s.Address) == p.Address:
 			return nil
 		case string(s.ID) == p.ID:
-			return t.put(s.ID, raft.ServerAddress(p.Address), s.Suffrage)
+			return t.readdress(s, raft.ServerAddress(p.Address))
 		case t.lastAddress(s) == p.Address:
 			if err := t.replace(ctx, s, p); err != nil {
 				return err
@@ -253,8 +279,7 @@ func (t *term) join(ctx context.Context, p peer) error {
 	if err := t.finishRemovals(); err != nil {
 		return err
 	}
-	t.opts.Logger.Info("cluster: node joins", "member", p.ID, "address", p.Address)
-	return t.put(raft.ServerID(p.ID), raft.ServerAddress(p.Address), raft.Nonvoter)
+	return t.add(p)
 }
 
 // lastAddress returns where a member has last run.  The configuration may be out of date, and a leader
@@ -282,7 +307,7 @@ func (t *term) replace(ctx context.Context, old raft.Server, p peer) error {
 		return fmt.Errorf("cluster: node %s has the address %s of node %s, which is alive",
 			p.ID, p.Address, old.ID)
 	}
-	elsewhere := peer{string(old.ID), string(t.members.currentAddress(old.ID, old.Address))}
+	elsewhere := t.members.locate(old)
 	if elsewhere.Address != p.Address {
 		if _, err := t.members.status(ask, elsewhere); err == nil {
 			return nil // old has moved, and is about to write its new address to the log

@@ -166,3 +166,55 @@ func TestRemovalDoesNotWaitForFrozenVoter(t *testing.T) {
 		}
 	})
 }
+
+// One voter of four is dead, so the cluster can spare either of two live ones, but not both.
+func TestConcurrentRemovalsKeepQuorum(t *testing.T) {
+	t.Parallel()
+	for _, lag := range []time.Duration{0, 10 * time.Millisecond, 30 * time.Millisecond} {
+		t.Run(lag.String(), func(t *testing.T) {
+			simulate(t, func(t *testing.T) {
+				nodes := newQuietCluster(t, 4)
+				leader := leaderOf(t, nodes...)
+				followers := others(nodes, leader)
+				followers[2].Close()
+				netOf(t).sim.Delay(20*time.Millisecond, between(followers[0], leader), between(followers[1], leader))
+				results := make(chan error, 2)
+				for _, n := range followers[:2] {
+					go func() { results <- leader.RemoveMember(t.Context(), n.ID()) }()
+					time.Sleep(lag)
+				}
+				err := errors.Join(<-results, <-results)
+				if got := len(leader.members.servers()); got != 3 || err == nil {
+					t.Fatalf("got %d members and %v, want 3 and a refusal", got, err)
+				}
+				register(t, leader, "after")
+			})
+		})
+	}
+}
+
+// The leader has decided on a change for a node, which is removed before the change is made.
+func TestLateChangeDoesNotAddRemovedNode(t *testing.T) {
+	t.Parallel()
+	for name, change := range map[string]func(*term, raft.Server) error{
+		"promotion":   (*term).promote,
+		"new address": func(leading *term, s raft.Server) error { return leading.readdress(s, "moved.test:9092") },
+		"join":        func(leading *term, s raft.Server) error { return leading.add(peer{string(s.ID), string(s.Address)}) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(t *testing.T) {
+				nodes := newQuietCluster(t, 3)
+				leader := leaderOf(t, nodes...)
+				id := others(nodes, leader)[0].ID()
+				before, _ := leader.members.server(id)
+				if err := leader.RemoveMember(t.Context(), id); err != nil {
+					t.Fatal(err)
+				}
+				err := change(leader.leadership.current.Load(), before)
+				if _, isBack := leader.members.server(id); isBack || err == nil {
+					t.Errorf("the node is a member: %t, with error %v; want a refusal", isBack, err)
+				}
+			})
+		})
+	}
+}

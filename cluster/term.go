@@ -53,6 +53,8 @@ type term struct {
 	// in between.  Nobody waits for this lock: a caller that does not get it gives up with
 	// errNotRun.
 	changing sync.RWMutex
+	// deciding is the lock of [term.exclusively].
+	deciding sync.Mutex
 }
 
 func newTerm(ctx context.Context, number uint64, c termConfig) *term {
@@ -123,7 +125,33 @@ func (t *term) submit(ctx context.Context, c *fsm.Command, size int) (fsm.Result
 	return r, err
 }
 
-// change makes one membership change.  f must be idempotent, since the caller may retry.
+// errMembersChanging means that a change of members was in the way, and that the caller may try again.
+var errMembersChanging = fmt.Errorf("%w: the members are being changed", errNotRun)
+
+// exclusively runs f while nothing else changes the members, so that what f checks still holds when it
+// makes its change.  Ask other nodes before, and not in f, or a frozen one would block all changes.
+func (t *term) exclusively(f func() error) error {
+	if !t.deciding.TryLock() {
+		return errMembersChanging
+	}
+	defer t.deciding.Unlock()
+	return f()
+}
+
+// changeMember changes a member, unless it has been removed or moved since s was read.  Raft has the
+// same calls for updating and adding a node, so it would add a removed one again.
+func (t *term) changeMember(s raft.Server, f func() raft.IndexFuture) error {
+	return t.exclusively(func() error {
+		now, isMember := t.members.server(string(s.ID))
+		if !isMember || now.Address != s.Address {
+			return errMembersChanging
+		}
+		return t.change(f)
+	})
+}
+
+// change makes one membership change, within [term.exclusively].  f must be idempotent, since the
+// caller may retry.
 func (t *term) change(f func() raft.IndexFuture) error {
 	if !t.changing.TryRLock() {
 		return fmt.Errorf("%w: leadership is being handed over", errNotRun)
@@ -145,7 +173,7 @@ func (t *term) otherVoters(but string) []peer {
 	var peers []peer
 	for _, s := range t.members.servers() {
 		if id := string(s.ID); s.Suffrage == raft.Voter && id != t.id && id != but {
-			peers = append(peers, peer{id, string(t.members.currentAddress(s.ID, s.Address))})
+			peers = append(peers, t.members.locate(s))
 		}
 	}
 	return peers

@@ -120,7 +120,7 @@ func (t *term) transferTo(ctx context.Context, p peer) error {
 	if t.changing.TryLock() {
 		defer t.changing.Unlock()
 	} else if t.stall() == nil { // on a stalled node, a membership change may hold the lock for ever
-		return fmt.Errorf("%w: the members are being changed", errNotRun)
+		return errMembersChanging
 	}
 	if last := t.raft.LastIndex(); to.lastIndex+promoteWithin < last {
 		return fmt.Errorf("cluster: node %s lacks %d entries of the log: node %s remains the leader: "+
