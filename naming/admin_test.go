@@ -16,6 +16,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/tier"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/namingtest"
 	"github.com/pyro-cluster/pyro-cluster/naming/nameserver"
 )
@@ -197,4 +198,36 @@ func (l *lockedBuffer) String() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.b.String()
+}
+
+// slowAdmin needs longer for a change than the client gives one attempt.
+type slowAdmin struct{ namingtest.Admin }
+
+func (a *slowAdmin) RemoveNode(context.Context, string) error {
+	time.Sleep(2 * attemptTimeout)
+	return nil
+}
+
+func (a *slowAdmin) TransferLeadership(ctx context.Context, to string) error {
+	return a.RemoveNode(ctx, to)
+}
+
+// Without an ACL, the nodes that the client has learned deny what its local node permits.
+func TestSlowChangeReturnsToLocalNode(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	for name, call := range map[string]func(*Client, context.Context, string) error{
+		"remove": (*Client).RemoveNode, "transfer": (*Client).TransferLeadership,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			remote := &namingtest.Admin{Err: python.PermissionError.New("not local")}
+			remote.NodeList = []NodeInfo{{ID: "2", PyroAddress: startAdmin(t, listingAdmin{remote})}}
+			local := &slowAdmin{namingtest.Admin{NodeList: remote.NodeList}}
+			c := newClient(t, ClientOptions{}, startAdmin(t, local))
+			if err := call(c, t.Context(), "2"); err != nil {
+				t.Error(err)
+			}
+		})
+	}
 }

@@ -78,6 +78,7 @@ type Client struct {
 	names         *failover.Proxy    // Pyro.NameServer
 	admin         *failover.Proxy    // Pyro.Cluster
 	retriedAdmin  *failover.Proxy    // Pyro.Cluster, for calls whose arguments make them idempotent
+	patientAdmin  *failover.Proxy    // Pyro.Cluster, without an attempt timeout; see [Operator.change]
 	watches       *failover.Proxy    // Pyro.NameServer, for long polls
 	leaderWatches *failover.Proxy    // long polls at the leader, see [WatchOptions].FromLeader
 	writes        *failover.Proxy    // Pyro.NameServer, for writes, which go to the leader
@@ -116,7 +117,7 @@ var adminContracts = map[string]expose.Contract{
 	"report_stats": expose.Idempotent, "member_stats": expose.ReadOnly,
 }
 
-var retriedAdminContracts = map[string]expose.Contract{"transfer": expose.Idempotent}
+var retriedAdminContracts = map[string]expose.Contract{"transfer": expose.Idempotent, "remove": expose.Idempotent}
 
 // NewClient returns a client of the nodes at these addresses: host, host:port, [ipv6]:port or
 // ./u:path.  The default port is 9090.  It does not wait for a node.  Close the client after use.
@@ -133,6 +134,9 @@ func NewClient(nodes []string, opts ClientOptions) (*Client, error) {
 	c.names = failover.New(ObjectID, c.nodes, opts.proxyOptions(nameContracts))
 	c.admin = failover.New(AdminID, c.nodes, opts.proxyOptions(adminContracts))
 	c.retriedAdmin = failover.New(AdminID, c.nodes, opts.proxyOptions(retriedAdminContracts))
+	patient := opts.proxyOptions(retriedAdminContracts)
+	patient.AttemptTimeout, patient.NoHedging = 0, true
+	c.patientAdmin = failover.New(AdminID, c.nodes, patient)
 	c.periodic = failover.New(ObjectID, c.nodes, opts.periodicOptions())
 	toLeader := opts.proxyOptions(nameContracts)
 	toLeader.Pick, toLeader.AttemptTimeout = c.session.Pick, leaderTimeout
@@ -204,7 +208,7 @@ func (c *Client) Close() error {
 	c.leases.close()
 	c.nodes.Close()
 	return errors.Join(c.names.Close(), c.periodic.Close(), c.admin.Close(), c.retriedAdmin.Close(),
-		c.watches.Close(), c.leaderWatches.Close(), c.writes.Close())
+		c.patientAdmin.Close(), c.watches.Close(), c.leaderWatches.Close(), c.writes.Close())
 }
 
 // bounded returns a context that ends within the client's timeout, unless ctx has a deadline.

@@ -2,8 +2,12 @@ package naming
 
 import (
 	"context"
+	"errors"
+	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/failover"
 )
 
 // Operator is the part of a [Client] that administers the cluster.
@@ -37,13 +41,30 @@ func (o *Operator) TransferLeadership(ctx context.Context, to string) error {
 	if to == "" {
 		return o.client.call(ctx, o.client.admin, "transfer", nil, to)
 	}
-	return o.client.call(ctx, o.client.retriedAdmin, "transfer", nil, o.nodeID(ctx, to))
+	return o.change(ctx, o.client.retriedAdmin, "transfer", o.nodeID(ctx, to))
 }
 
 // RemoveNode permanently removes the node with that id or name from the cluster.  The error is
 // [ErrUnknownNode] if there is none.
 func (o *Operator) RemoveNode(ctx context.Context, node string) error {
-	return o.client.call(ctx, o.client.admin, "remove", nil, o.nodeID(ctx, node))
+	return o.change(ctx, o.client.admin, "remove", o.nodeID(ctx, node))
+}
+
+// change calls an idempotent method that changes the role of a node.
+//
+// A slow call moves on to another node, since the first may be cut off from the quorum.  But without
+// an ACL only the caller's local node permits the change.  So a denial that comes that late is not
+// final: the call goes back to the configured nodes, and waits for as long as its node answers pings.
+func (o *Operator) change(ctx context.Context, p *failover.Proxy, method, id string) error {
+	ctx, cancel := o.client.opts.bounded(ctx)
+	defer cancel()
+	began := time.Now()
+	err := o.client.call(ctx, p, method, nil, id)
+	hasMovedOn := time.Since(began) >= attemptTimeout
+	if hasMovedOn && errors.Is(err, python.PermissionError) {
+		return o.client.call(ctx, o.client.patientAdmin, method, nil, id)
+	}
+	return err
 }
 
 // SignIn returns a single-use link to the web UI of the node that answers.  A browser that opens it
