@@ -54,7 +54,7 @@ func check(m *manifests) problems {
 		checkStorage(p, s)
 		checkTLS(p, s)
 		checkProtection(p, m, w)
-		checkGrace(p, w, "../../server/run.go", "stopTimeout")
+		checkGrace(p, w, "../../server/shutdown.go", "stopTimeout")
 		p.require(quorumWait(w) > 0, "%s: no PCLUSTER_QUORUM_WAIT: an update while a node is down takes the quorum", w)
 		p.require(preStop(w) > 0, "%s: no preStop: clients come while nobody listens", w)
 	}
