@@ -50,7 +50,10 @@ func askIfCutOff(ctx context.Context) context.Context {
 func (c *Client) awaitHealthyNode() {
 	defer c.stranded.Store(false)
 	wait := backoff.New(searchTimeout, maxSearchPause)
-	for pause(c.ctx, &wait) && !c.reachesHealthyNode() {
+	for pause(c.ctx, &wait) {
+		if c.reachesHealthyNode() {
+			return
+		}
 	}
 }
 

@@ -93,7 +93,8 @@ func (s *DurableSubscription) rescueLate(conn *leaderConn, p *pollRequest, answe
 		return
 	}
 	first := &answer.events[0]
-	retained, _, _ := conn.extend(s.ctx, protocol.Hold{Offset: first.Number, Attempt: first.Attempt, Left: s.opts.AckWait + s.extendPeriod()})
+	wanted := protocol.Hold{Offset: first.Number, Attempt: first.Attempt, Left: s.opts.AckWait + s.extendPeriod()}
+	retained, _, _ := conn.extend(s.ctx, wanted) // after a failure the events are dropped as expired
 	if len(retained) > 0 {
 		p.sent, answer.events = now, answer.events[:1]
 	}

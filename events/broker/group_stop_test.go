@@ -8,16 +8,22 @@ import (
 	"time"
 )
 
+// startHeldJob returns a durable callback that works on a job until hold is closed.
+func startHeldJob(t *testing.T, c *FakeCluster, attempts int64) *listener {
+	a, l := c.Node("a"), newListener(t, c.Net)
+	l.hold = make(chan struct{})
+	a.MustCall("create_topic", "t")
+	a.MustCall("subscribe_durable", "t", "g", l.proxy(), "new", attempts)
+	a.MustCall("publish", "t", "job")
+	time.Sleep(5 * time.Second)
+	return l
+}
+
 func TestStoppingLeaderFinishesDurableCallback(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := NewFakeCluster(t, "a", "b")
-		a, l := c.Node("a"), newListener(t, c.Net)
-		l.hold = make(chan struct{})
-		a.MustCall("create_topic", "t")
-		a.MustCall("subscribe_durable", "t", "g", l.proxy())
-		a.MustCall("publish", "t", "slow")
-		time.Sleep(5 * time.Second)
+		a, l := c.Node("a"), startHeldJob(t, c, 0)
 
 		time.AfterFunc(15*time.Second, func() { close(l.hold) })
 		c.Lead("b")
@@ -28,7 +34,7 @@ func TestStoppingLeaderFinishesDurableCallback(t *testing.T) {
 		a.Stop()
 		time.Sleep(time.Minute)
 		c.Node("b").MustCall("publish", "t", "next")
-		l.await(t, "slow", "next")
+		l.await(t, "job", "next")
 	})
 }
 
@@ -54,12 +60,7 @@ func TestDrainNeedsNoQuorum(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := NewFakeCluster(t, "a")
-		a, l := c.Node("a"), newListener(t, c.Net)
-		l.hold = make(chan struct{})
-		a.MustCall("create_topic", "t")
-		a.MustCall("subscribe_durable", "t", "g", l.proxy())
-		a.MustCall("publish", "t", "job")
-		time.Sleep(5 * time.Second)
+		a, l := c.Node("a"), startHeldJob(t, c, 0)
 		a.SetSilent(true)
 		close(l.hold)
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
@@ -75,16 +76,12 @@ func TestDrainCostsNoAttempt(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := NewFakeCluster(t, "a", "b")
-		a, l := c.Node("a"), newListener(t, c.Net)
-		l.hold = make(chan struct{})
-		a.MustCall("create_topic", "t")
-		a.MustCall("subscribe_durable", "t", "g", l.proxy(), "new", int64(1))
-		a.MustCall("publish", "t", "job")
-		time.Sleep(5 * time.Second)
+		a := c.Node("a")
+		startHeldJob(t, c, 1)
 		time.AfterFunc(time.Second, c.Net.Node("listener:1").Cut)
 		a.Broker.Drain(t.Context())
 		a.Stop()
-		l = newListener(t, c.Net)
+		l := newListener(t, c.Net)
 		c.Lead("b")
 		time.Sleep(time.Minute)
 		l.await(t, "job")

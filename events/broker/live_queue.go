@@ -57,7 +57,7 @@ type queue struct {
 	unreachable bool             // publishers do not wait for an unreachable subscriber
 	ended       bool
 	endedBy     string // why it ended; empty if the subscriber should fail over
-	final       bool   // it was not only its policy that has ended it
+	final       bool   // end or discard was called, so reopen does nothing
 }
 
 func newQueue(policy protocol.Policy, capacity int, dropped func(dropReason, int)) *queue {
