@@ -21,7 +21,10 @@ import (
 // ServeOptions configure [Serve].  The zero value is useful.
 type ServeOptions struct {
 	Address string // address to listen on; empty means localhost:0
-	Daemon  core.DaemonOptions
+	// Daemon configures the daemon.  If its Advertise is empty, the environment variable
+	// PCLUSTER_SERVE_ADVERTISE sets it, and an empty Address then means POD_IP, if that is set.  In the
+	// variable, {ip} stands for the server's IP address, with dashes for its dots or colons.
+	Daemon core.DaemonOptions
 	// Object has the options of all objects.  Its Params, Oneway, Contracts and Docs apply to the
 	// objects that have the method.  An ACL guard in Intercept checks each of several objects under
 	// its own name.
@@ -79,6 +82,9 @@ func Serve(ctx context.Context, objects map[string]any, opts ServeOptions) (err 
 	if newContract && opts.Group != nil {
 		opts.Group = new(*opts.Group) // do not modify the caller's options
 		opts.Group.NewContract = true
+	}
+	if err := opts.advertiseFromEnv(); err != nil {
+		return fmt.Errorf("naming: serve: %w", err)
 	}
 	options, err := optionsByObject(objects, opts.Object)
 	if err != nil {

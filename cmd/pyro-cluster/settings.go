@@ -19,6 +19,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/settings"
+	"github.com/pyro-cluster/pyro-cluster/internal/sys/serveenv"
 	"github.com/pyro-cluster/pyro-cluster/internal/text/textfile"
 	"github.com/pyro-cluster/pyro-cluster/internal/text/yamlfile"
 )
@@ -443,6 +444,7 @@ func variables(cmd *cobra.Command) []string {
 		cmd.LocalNonPersistentFlags().VisitAll(add)
 	} else {
 		names = append(names, newContractVariable)
+		names = append(names, serveenv.Names()...)
 		cmd.PersistentFlags().VisitAll(add)
 	}
 	for _, c := range cmd.Commands() {

@@ -16,11 +16,13 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/sidecar"
+	"github.com/pyro-cluster/pyro-cluster/internal/sys/serveenv"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
 )
 
 type sidecarFlags struct {
+	httpHost     string // set by serverURI
 	state        []string
 	ttl          time.Duration
 	httpPort     int
@@ -35,7 +37,7 @@ func newSidecar(g *globals) *cobra.Command {
 		Use:   "sidecar NAME URI",
 		Short: "Join a group or a replicated object for an unmodified Pyro server",
 		Long: `sidecar runs beside the server at URI.  It waits until the server and the nodes answer, keeps the server in the group NAME with a lease, and
-takes it out when it is stopped.  Stop the sidecar before the server.
+takes it out when it is stopped.  Stop the sidecar before the server.  In the host of URI, {ip} stands for POD_IP with dashes, as in 10-0-0-7.
 
 With --state, NAME is a replicated object in primary mode, and the group is NAME.members.  The first sidecar creates the object with its server's
 state.  The others overwrite that of their server, but stay unready if it has more data than the first had.  A sidecar that is stopped waits for
@@ -46,7 +48,7 @@ its server's running calls.  To change the object later, use "pyro-cluster repli
   pyro-cluster sidecar bank PYRO:bank@10.0.0.7:7000 --state get_state,set_state`,
 		Args: exactly("NAME", "URI"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			uri, err := parseURI(args[1])
+			uri, err := f.serverURI(args[1], g.env.variables[serveenv.PodIP])
 			if err != nil {
 				return err
 			}
@@ -65,6 +67,24 @@ its server's running calls.  To change the object later, use "pyro-cluster repli
 	cmd.Flags().BoolVar(&f.overwrite, "overwrite", false, "with --state: join even if the server has data of its own, which is lost")
 	cmd.Flags().DurationVar(&f.drainTimeout, "drain-timeout", 20*time.Second, "with --state: time that the server's running calls get when the sidecar is stopped")
 	return without(cmd, "output")
+}
+
+// serverURI parses the argument URI, and expands {ip} in its host.
+func (f *sidecarFlags) serverURI(arg, podIP string) (python.URI, error) {
+	uri, err := parseURI(arg)
+	if err != nil {
+		return uri, err
+	}
+	expanded, err := serveenv.ExpandIP(uri.Host, podIP)
+	if err != nil {
+		return uri, usageError(fmt.Errorf("URI is %s: %w", arg, err), "set "+serveenv.PodIP)
+	}
+	f.httpHost = uri.Host
+	if expanded != uri.Host {
+		f.httpHost = podIP // The pod's name may not resolve yet.
+	}
+	uri.Host = expanded
+	return uri, nil
 }
 
 func (f *sidecarFlags) check(cmd *cobra.Command, name string, uri python.URI) error {
@@ -109,7 +129,7 @@ func (f *sidecarFlags) run(cmd *cobra.Command, g *globals, c *naming.Client, nam
 		s.Get, s.Overwrite, s.DrainTimeout = d.Get, f.overwrite, f.drainTimeout
 	}
 	if f.httpPort != 0 {
-		ln, err := net.Listen("tcp", join(uri.Host, f.httpPort))
+		ln, err := net.Listen("tcp", join(f.httpHost, f.httpPort))
 		if err != nil {
 			return bindError(err, "--http-port")
 		}

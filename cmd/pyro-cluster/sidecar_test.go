@@ -171,6 +171,19 @@ func TestSidecarServerWithoutMsgpack(t *testing.T) {
 	}
 }
 
+func TestSidecarExpandsPodIP(t *testing.T) {
+	t.Parallel()
+	const arg = "PYRO:bank@{ip}.shop.invalid:7000"
+	var f sidecarFlags
+	uri, err := f.serverURI(arg, "10.0.0.7")
+	if err != nil || uri.Host != "10-0-0-7.shop.invalid" || f.httpHost != "10.0.0.7" {
+		t.Errorf("got %v, %v, and probes on %q", uri, err, f.httpHost)
+	}
+	if _, err := f.serverURI(arg, ""); err == nil {
+		t.Error("got no error without POD_IP")
+	}
+}
+
 func TestSidecarUsage(t *testing.T) {
 	t.Parallel()
 	for args, want := range map[string]string{

@@ -11,6 +11,10 @@ from urllib.parse import urlsplit
 
 import Pyro5
 
+from . import _variables
+
+_PLACEHOLDER = "{ip}"
+
 
 class Address(NamedTuple):
     listen: str
@@ -23,18 +27,38 @@ class Address(NamedTuple):
 
 
 def choose_address(host: str | None, advertise: str | None, nodes: Iterable[tuple[str, int]]) -> Address:
-    """Take the arguments, then Pyro's settings, then ``POD_IP``, then the interface that leads to the nodes."""
+    """Take the arguments, then our variable, Pyro's settings, ``POD_IP``, and the interface that leads to the nodes."""
     if host is None and (Pyro5.config.HOST != "localhost" or "PYRO_HOST" in os.environ):
         host = Pyro5.config.HOST
     if host is None:
         host = _own_address(nodes)
     else:
         host = host.strip("[]") or "0.0.0.0"
-    if advertise is not None:
-        return Address(host, *_split(advertise))
+    source = "advertise"
+    if advertise is None:
+        source, advertise = _variables.ADVERTISE, _variables.advertise()
+    if advertise is None:
+        return _default_address(host, nodes)
+    setting = f"{source} is {advertise!r}"
+    if _PLACEHOLDER in advertise:
+        own = _default_address(host, nodes).host
+        advertise = advertise.replace(_PLACEHOLDER, _with_dashes(own, setting))
+    return Address(host, *_split(advertise, setting))
+
+
+def _with_dashes(ip: str, setting: str) -> str:
+    """Spell an address as the DNS of Kubernetes does in the name of a pod."""
+    try:
+        ipaddress.ip_address(ip)
+    except ValueError:
+        raise ValueError(f"{setting}: {_PLACEHOLDER} needs an IP address, but the server's is {ip!r}") from None
+    return ip.replace(".", "-").replace(":", "-")
+
+
+def _default_address(host: str, nodes: Iterable[tuple[str, int]]) -> Address:
     if Pyro5.config.NATHOST:
         return Address(host, Pyro5.config.NATHOST, Pyro5.config.NATPORT or None)
-    if not _is_wildcard(host):
+    if not is_wildcard(host):
         return Address(host, host, None)
     own = _own_address(nodes)
     _check_family(host, own)
@@ -57,18 +81,18 @@ def _check_family(wildcard: str, own: str) -> None:
     )
 
 
-def _split(advertise: str) -> tuple[str, int | None]:
+def _split(advertise: str, setting: str) -> tuple[str, int | None]:
     bare_ipv6 = advertise.count(":") > 1 and "[" not in advertise
     try:
         parts = urlsplit(f"//[{advertise}]" if bare_ipv6 else f"//{advertise}")
-        if parts.hostname and not _is_wildcard(parts.hostname) and not set(advertise) & set("/@?# "):
+        if parts.hostname and not is_wildcard(parts.hostname) and not set(advertise) & set("/@?# {}"):
             return parts.hostname, parts.port
     except ValueError:
         pass
-    raise ValueError(f"advertise is {advertise!r}: want the host or host:port at which others reach this server")
+    raise ValueError(f"{setting}: want the host or host:port at which others reach this server")
 
 
-def _is_wildcard(host: str) -> bool:
+def is_wildcard(host: str) -> bool:
     try:
         return ipaddress.ip_address(host).is_unspecified
     except ValueError:

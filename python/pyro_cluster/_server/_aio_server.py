@@ -15,7 +15,7 @@ from .._codec._wire import MAX_HANDSHAKE_BYTES
 from .._interceptor import Interceptor
 from .._state._replica_state import MAX_TABLE_BYTES
 from .._state._storing._allowlist import Allowed
-from . import _serve
+from . import _serve, _variables
 from ._capacity import MAX_ABANDONED
 from ._daemon import MAX_CONNECTIONS
 from ._dispatch import MAX_ONEWAY
@@ -56,6 +56,7 @@ class Server:
         ```
     """
 
+    @_variables.with_default_acl
     def __init__(
         self,
         name: str,

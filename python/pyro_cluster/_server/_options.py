@@ -17,6 +17,7 @@ from .._io._runtime import check_seconds
 from .._settings._zone import check_zone
 from .._state._replica_state import MAX_TABLE_BYTES
 from .._state._storing._allowlist import Allowed
+from . import _variables
 
 _MAX_WEIGHT = 1_000_000  # The nodes refuse a higher one.
 
@@ -52,6 +53,7 @@ class Options:
     tolerate: Iterable[type]
 
     def __post_init__(self) -> None:
+        self._take_variables()
         self._check_types()
         self._check_numbers()
         check_zone(self.zone)
@@ -60,6 +62,10 @@ class Options:
             self._refuse_those_for_groups()
         else:
             self._refuse_those_for_replicas()
+
+    def _take_variables(self) -> None:
+        if self.http_port is None:
+            object.__setattr__(self, "http_port", _variables.http_port())
 
     def _check_types(self) -> None:
         is_for_servers = isinstance(self.tls, ssl.SSLContext) and self.tls.protocol != ssl.PROTOCOL_TLS_CLIENT

@@ -2,15 +2,20 @@
 
 from __future__ import annotations
 
+import contextlib
 import socket
 import socketserver
 import sys
+import threading
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from http import HTTPStatus
 from http.server import BaseHTTPRequestHandler
+from typing import NamedTuple
 
-from .._io._process import reset_after_fork
+from .._io._process import PerProcess, reset_after_fork
+from . import _variables
+from ._address import is_wildcard
 from ._metrics import exposition
 from ._reactor import REACTOR
 
@@ -74,3 +79,66 @@ class _Handler(BaseHTTPRequestHandler):
 
     def log_message(self, format: str, *args: object) -> None:
         """Keep probes out of the application's output."""
+
+
+class Probed(NamedTuple):
+    """A server, as its probes see it."""
+
+    name: str
+    problem: Callable[[], str | None]  # returns why the server is not ready
+
+
+class _Port:
+    """An HTTP port, which is ready while all of its servers are."""
+
+    def __init__(self, host: str, number: int) -> None:
+        self._host, self._number = host, number
+        self.servers: list[Probed] = []
+        try:
+            self.probes = Probes(host, number, {"/livez": lambda: None, "/readyz": self._problem})
+        except OSError as error:
+            error.strerror = f"{error.strerror}: port {number} of {host}, from http_port or {_variables.HTTP_PORT}"
+            raise
+
+    def occupies(self, host: str, number: int) -> bool:
+        is_same_family = (":" in host) == (":" in self._host)
+        has_wildcard = is_wildcard(host) or is_wildcard(self._host)
+        hosts_overlap = host == self._host or (is_same_family and has_wildcard)
+        return number != 0 and number == self._number and hosts_overlap
+
+    def _problem(self) -> str | None:
+        servers = self.servers.copy()
+        for server in servers:
+            if problem := server.problem():
+                return problem if len(servers) == 1 else f"{server.name}: {problem}"
+        return None if servers else "stopped"
+
+
+class _Ports:
+    """The HTTP ports of this process. Its servers share them, since a variable gives all the same number."""
+
+    _lock = PerProcess(lambda _: threading.RLock())
+    _open = PerProcess[list[_Port]](lambda _: [])
+
+    @contextlib.contextmanager
+    def share(self, host: str, number: int, server: Probed) -> Iterator[None]:
+        """Answer the probes of a server. The last server of a port closes it."""
+        with self._lock:
+            port = next((port for port in self._open if port.occupies(host, number)), None)
+            if port is None:
+                port = _Port(host, number)
+                self._open.append(port)
+            port.servers.append(server)
+        opened_here = self._open  # A forked child has another list when it finalizes this generator.
+        try:
+            port.probes.start()
+            yield
+        finally:
+            with self._lock:
+                port.servers.remove(server)
+                if not port.servers:
+                    opened_here.remove(port)
+                    port.probes.close()
+
+
+shared_probes = _Ports().share

@@ -6,7 +6,6 @@ import contextlib
 import json
 import logging
 import math
-import os
 import threading
 import time
 from collections import deque
@@ -21,6 +20,7 @@ from .._codec._codes import Code, code_of
 from .._io._runtime import run
 from .._services._lease import Lease
 from .._services._publish import DELAYS_NEED_UPGRADE
+from .._settings._config import boolean_variable
 from ._reactor import REACTOR
 
 log = logging.getLogger("pyro_cluster.serve")
@@ -36,13 +36,7 @@ _FIRST_PAUSE = 0.05  # Seconds between checks while the server is not ready. The
 
 def new_contract_by_variable() -> bool:
     """Report whether PCLUSTER_NEW_CONTRACT is on. A rollback needs it, since old code lacks ``new_contract=True``."""
-    value = os.environ.get(_NEW_CONTRACT, "")
-    word = value.strip().lower()
-    if word in ("true", "t", "yes", "y", "on", "1"):
-        return True
-    if word in ("false", "f", "no", "n", "off", "0", ""):
-        return False
-    raise ValueError(f"{_NEW_CONTRACT} is {value!r}: want true or false (or yes, no, on, off)")
+    return boolean_variable(_NEW_CONTRACT)
 
 
 class Standing(NamedTuple):

@@ -27,7 +27,7 @@ from .._io._process import notice_fork
 from .._settings import _config
 from .._state._replica_state import MAX_TABLE_BYTES
 from .._state._storing._allowlist import Allowed
-from . import _health
+from . import _health, _variables
 from ._address import choose_address
 from ._capacity import MAX_ABANDONED, Capacity
 from ._daemon import MAX_CONNECTIONS, Daemon
@@ -50,6 +50,7 @@ _STOP_MARGIN = 30.0  # seconds that close() waits beyond drain_timeout, for the 
 _SERVING = contextvars.ContextVar["Server"]("pyro_cluster.server")  # each call has a context of its own
 
 
+@_variables.with_default_acl
 def serve(
     name: str,
     obj: object,
@@ -103,8 +104,10 @@ def serve(
             the nodes.
         port: The port to listen on. The default of 0 takes a free port.
         advertise: The `host` or `host:port` to publish, if others reach the server at another address, as behind NAT.
-            The default is `PYRO_NATHOST`, and then the address on which the server listens.
-        http_port: A port on `host` that serves `/livez`, `/readyz` and `/metrics`. By default there is none.
+            The default is `PCLUSTER_SERVE_ADVERTISE`, then `PYRO_NATHOST`, and then the address on which the server
+            listens. `{ip}` stands for the address that it would otherwise publish, with dashes for dots and colons.
+        http_port: A port on `host` that serves `/livez`, `/readyz` and `/metrics`. The servers of a process can share
+            it. The default is `PCLUSTER_SERVE_HTTP_PORT`, and then none.
         ttl: Seconds after which the nodes remove a server that has died, at least 1. The default is 10.
         drain_timeout: Seconds that the calls in progress get to end at shutdown. The default is 20.
         allow: Further classes, functions and names of packages that a replicated state may contain. By default it may
@@ -113,8 +116,8 @@ def serve(
             such a server is refused, unless `PCLUSTER_NEW_CONTRACT=1` is set. This excludes `replicated`.
         tls: A server-side context to listen with. By default it is made from the `PCLUSTER_TLS_*` files, or from
             Pyro5's `PYRO_SSL` settings. Without any, the server listens in plain text.
-        acl: Whether the server enforces the `call:` rules of the cluster's ACL. By default a member of a group serves
-            everybody who can connect to it.
+        acl: Whether the server enforces the `call:` rules of the cluster's ACL. If you leave it out,
+            `PCLUSTER_SERVE_ACL` decides. By default a member of a group serves everybody who can connect to it.
         max_concurrency: The number of calls that run at a time. Further calls go to other members or wait, and are
             refused if they would miss their deadline. It does not cover streams: the body of a generator runs beside
             other calls, even with a limit of 1. By default there is no limit. This excludes `replicated`.
@@ -211,6 +214,7 @@ class Server:
 
     uri: str
 
+    @_variables.with_default_acl
     def __init__(
         self,
         name: str,
@@ -292,7 +296,7 @@ class Server:
             PermissionError: The ACL does not let this server join.
             OSError: The server cannot listen on its address, or cannot read a certificate or a secret.
         """
-        from ._probes import Probes  # programs that only call need not load prometheus_client
+        from ._probes import Probed, shared_probes  # programs that only call need not load prometheus_client
 
         if self._shutdown is not None:
             raise RuntimeError("a server can be started only once")
@@ -347,11 +351,8 @@ class Server:
             )
             stack.callback(membership.release)
             if options.http_port is not None:
-                probes = Probes(
-                    address.listen, options.http_port, {"/livez": lambda: None, "/readyz": lambda: membership.problem}
-                )
-                stack.callback(probes.close)
-                probes.start()
+                probed = Probed(self.name, lambda: membership.problem)
+                stack.enter_context(shared_probes(address.listen, options.http_port, probed))
             stack.callback(Reporter(cluster._client, self.uri, dispatcher).close)
             daemon.start()
             membership.start()

@@ -130,6 +130,15 @@ def _variable(name: str) -> str:
     return os.environ.get(name, "").rstrip("\r\n")
 
 
+def boolean_variable(name: str) -> bool:
+    """Report whether a variable is on. One that is unset or empty is off."""
+    value = _variable(name)
+    is_on = _BOOLEANS.get(trim(value).lower() or "false")
+    if is_on is None:
+        raise ValueError(f"{name} is {value!r}: want true or false (or yes, no, on, off)")
+    return is_on
+
+
 def _from_variables() -> dict[str, str]:
     settings = {name: _variable("PCLUSTER_" + name.upper().replace("-", "_")) for name in _SETTINGS}
     host, port = trim(_variable("PYRO_NS_HOST")), trim(_variable("PYRO_NS_PORT"))

@@ -1,0 +1,39 @@
+// Package serveenv has the environment variables with which a deployment configures users' servers.
+package serveenv
+
+import (
+	"fmt"
+	"net/netip"
+	"strings"
+)
+
+// The variables.  The Python package reads all of them.
+const (
+	ACL        = prefix + "ACL"
+	Advertise  = prefix + "ADVERTISE"
+	ClientCert = prefix + "CLIENT_CERT"
+	HTTPPort   = prefix + "HTTP_PORT"
+
+	// PodIP is the address of the pod, which its manifest takes from status.podIP.
+	PodIP = "POD_IP"
+)
+
+const (
+	prefix      = "PCLUSTER_SERVE_"
+	placeholder = "{ip}"
+)
+
+// Names returns the variables that begin with PCLUSTER_SERVE_.
+func Names() []string { return []string{ACL, Advertise, ClientCert, HTTPPort} }
+
+// ExpandIP replaces {ip} in a host name as the DNS of Kubernetes names pods: 10.0.0.7 becomes 10-0-0-7.
+func ExpandIP(host, ip string) (string, error) {
+	if !strings.Contains(host, placeholder) {
+		return host, nil
+	}
+	if _, err := netip.ParseAddr(ip); err != nil {
+		return "", fmt.Errorf("%s needs an IP address, but the server's is %q", placeholder, ip)
+	}
+	dashed := strings.NewReplacer(".", "-", ":", "-").Replace(ip)
+	return strings.ReplaceAll(host, placeholder, dashed), nil
+}

@@ -1,0 +1,47 @@
+"""The variables with which a deployment sets the options that a program leaves out. An empty one counts as unset."""
+
+from __future__ import annotations
+
+import functools
+import os
+from collections.abc import Callable
+from typing import Any, TypeVar, cast
+
+from .._settings._config import boolean_variable
+from .._settings._credentials import trim
+
+F = TypeVar("F", bound=Callable[..., None])
+
+ACL = "PCLUSTER_SERVE_ACL"
+ADVERTISE = "PCLUSTER_SERVE_ADVERTISE"
+HTTP_PORT = "PCLUSTER_SERVE_HTTP_PORT"
+
+
+def _value(name: str) -> str:
+    return trim(os.environ.get(name, ""))
+
+
+def advertise() -> str | None:
+    return _value(ADVERTISE) or None
+
+
+def http_port() -> int | None:
+    value = _value(HTTP_PORT) or "0"
+    if not value.isdecimal() or int(value) > 65535:
+        raise ValueError(f"{HTTP_PORT} is {value!r}: want a port from 1 to 65535, or 0 for none")
+    return int(value) or None
+
+
+def with_default_acl(function: F) -> F:
+    """Pass ``acl`` from its variable, unless the caller passes it.
+
+    The released default is False, so the function itself cannot tell whether the argument was left out.
+    """
+
+    @functools.wraps(function)
+    def with_default(*args: Any, **options: Any) -> None:
+        if "acl" not in options:
+            options["acl"] = boolean_variable(ACL)
+        function(*args, **options)
+
+    return cast(F, with_default)
