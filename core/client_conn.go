@@ -150,6 +150,9 @@ func (c *clientConn) handshake(ctx context.Context, data any, validate func(any)
 			err = fmt.Errorf("the handshake has %d bytes with its credentials, and a server in Go takes %d: %w", size, maxConnectBytes, err)
 		}
 	}
+	if isNodeService := strings.HasPrefix(c.object, "Pyro."); !isNodeService {
+		err = dial.ExplainMissingCertificate(err)
+	}
 	return &TransportError{Endpoint: c.endpoint, Op: opHandshake, Err: err}
 }
 

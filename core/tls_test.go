@@ -104,6 +104,7 @@ func TestTLSPeers(t *testing.T) {
 		{"common name of an unknown authority", commonName, "localhost",
 			ProxyOptions{TLS: &tls.Config{RootCAs: theirs.Pool}, TLSCommonName: true}, nil, "unknown authority"},
 		{"no client certificate", mutual, "localhost", ProxyOptions{TLSSource: trusting.Config}, nil, "certificate required"},
+		{"advice for a client with a secret", mutual, "localhost", ProxyOptions{TLSSource: trusting.Config}, nil, "PCLUSTER_SERVE_CLIENT_CERT=optional"},
 		{"client certificate of a stranger", mutual, "localhost", ProxyOptions{TLSSource: tlsFiles(t, theirs, ours, "joe").Config}, nil, "unknown certificate authority"},
 		{"client certificate that has ended", mutual, "localhost", ProxyOptions{TLSSource: ended.Config}, nil, "expired certificate"},
 		{"server certificate that has ended", ended.Server(), "localhost", ProxyOptions{TLSSource: trusting.Config}, nil, "certificate has expired"},

@@ -92,6 +92,17 @@ func explainTLS(err error, host string) error {
 	return err
 }
 
+// ExplainMissingCertificate adds advice to the alert of an object server that requires a client
+// certificate.  With TLS 1.3 that alert arrives only after [TLS] has returned.
+func ExplainMissingCertificate(err error) error {
+	alert, ok := errors.AsType[*net.OpError](err)
+	if !ok || alert.Op != "remote error" || alert.Err.Error() != "tls: certificate required" {
+		return err
+	}
+	return fmt.Errorf("%w: give this client a certificate, or start a Python server that enforces the ACL "+
+		"with PCLUSTER_SERVE_CLIENT_CERT=optional", err)
+}
+
 // CheckServerTLS rejects a configuration that no client could connect to.  The configuration that it
 // returns requires TLS 1.2 or later, as Python's default does.
 func CheckServerTLS(c *tls.Config, optional bool) (*tls.Config, error) {

@@ -35,6 +35,11 @@ PROBE_AFTER = 0.25
 
 _PROBE_INTERVAL = 1.0
 
+_CERTIFICATE_ADVICE = (
+    "give this client a certificate, or start a Python server that enforces the ACL "
+    "with PCLUSTER_SERVE_CLIENT_CERT=optional"
+)
+
 
 @dataclass(frozen=True)
 class Dialer:
@@ -192,7 +197,13 @@ class Member:
     async def _handshake(self, connection: Connection, deadline: float) -> None:
         dialer = self._dialer
         token = server_token(dialer.secret(), str(self.uri))
-        await connection.handshake(self.object_id, dialer.handshake(self.uri), deadline, token)
+        try:
+            await connection.handshake(self.object_id, dialer.handshake(self.uri), deadline, token)
+        except ssl.SSLError as error:
+            # With TLS 1.3, a client learns only at its first read that the server has refused it.
+            if "certificate required" in str(error) and not self.is_node:
+                error.strerror = f"{error.strerror}: {_CERTIFICATE_ADVICE}"
+            raise
         connection.is_expendable = connection.metadata.sessionless and not self.is_node
         self._ips = connection.ips
         self._has_fast_path = connection.has_fast_path

@@ -8,6 +8,7 @@ import ssl
 import sys
 from collections.abc import Callable, Iterable
 from concurrent.futures import Future, ThreadPoolExecutor
+from typing import Literal
 
 from .._client import _aio_cluster, _cluster
 from .._client._shared_cluster import shared_cluster
@@ -88,6 +89,7 @@ class Server:
         zone: str | None = None,
         weight: int = 1,
         tolerate: Iterable[type] = (),
+        client_cert: Literal["required", "optional"] | None = None,
     ) -> None:
         self.name = name
         self._cluster = cluster

@@ -7,6 +7,7 @@ import functools
 import ipaddress
 import logging
 import re
+import ssl
 import threading
 from collections.abc import Iterable
 from typing import Any
@@ -40,12 +41,18 @@ class _Policy:
         self.answer, self._members = answer, members
         self.denials = functools.lru_cache(_MAX_CALLERS)(self._denials)
 
+    def missing_credential(self, caller: Identity) -> str | None:
+        """Return why the nodes would not admit the caller."""
+        if self.answer["secret"] and not caller.token:
+            return "the cluster requires a secret, of 16 bytes or more for direct calls"
+        if self.answer["certificate"] and not caller.certificate:
+            return "the cluster requires a client certificate"
+        return None
+
     def _denials(self, caller: Identity) -> dict[str, str | None]:
         """Return, for each member of the object, why the caller may not use it."""
-        if self.answer["secret"] and not caller.token:
-            return dict.fromkeys(self._members, "the cluster requires a secret, of 16 bytes or more for direct calls")
-        if self.answer["certificate"] and not caller.certificate:
-            return dict.fromkeys(self._members, "the cluster requires a client certificate")
+        if reason := self.missing_credential(caller):
+            return dict.fromkeys(self._members, reason)
         rules = [rule for rule in self.answer["rules"] if any(_matches(who, caller) for who in rule["who"])]
         denials: dict[str, str | None] = dict.fromkeys(self._members, "no rule allows it")
         for rule in rules:
@@ -67,8 +74,9 @@ class Guard:
     location: str
     """The server's published address, to which tokens are bound."""
 
-    def __init__(self, client: Client, name: str, members: Iterable[str]) -> None:
+    def __init__(self, client: Client, name: str, members: Iterable[str], is_client_cert_optional: bool) -> None:
         self._client, self._name, self._members = client, name, sorted(members)
+        self._is_client_cert_optional = is_client_cert_optional
         self._closed = self._outage = False
         self._lock = threading.Lock()
         self._verified: dict[str, dict[str, Any]] = {}  # verified tokens by resumption key, the oldest first
@@ -91,7 +99,20 @@ class Guard:
             raise PermissionError(f"{who} may not call:{self._name}.{member} ({reason})")
 
     def authenticate(self, connection: Connection, target: str, annotation: bytes) -> Identity:
-        """Identify a new client. A client without credentials may connect, as health checks do."""
+        """Identify a new client. A client without credentials may connect, as health checks do.
+
+        One that has passed TLS only because of ``client_cert="optional"`` must have what the nodes require. Otherwise
+        the option would let strangers list the methods, hold connections and have their requests decoded.
+        """
+        caller = self._identify(connection, target, annotation)
+        sock = connection.sock
+        was_asked_for_certificate = isinstance(sock, ssl.SSLSocket) and sock.context.verify_mode == ssl.CERT_OPTIONAL
+        relies_on_option = was_asked_for_certificate and self._is_client_cert_optional and not caller.certificate
+        if relies_on_option and (reason := self._policy.missing_credential(caller)):
+            raise errors.SecurityError(f"access denied: {reason}")
+        return caller
+
+    def _identify(self, connection: Connection, target: str, annotation: bytes) -> Identity:
         certificate = connection.getpeercert() or {}
         local = _is_local(connection.peer[0], connection.sock.getsockname()[0])
         name = connection.identity.name or _alternative_name(certificate)

@@ -51,10 +51,12 @@ class Options:
     zone: str | None
     weight: int
     tolerate: Iterable[type]
+    client_cert: str | None
 
     def __post_init__(self) -> None:
-        self._take_variables()
         self._check_types()
+        self._choose_http_port()
+        self._choose_client_cert()
         self._check_numbers()
         check_zone(self.zone)
         _check_weight(self.weight)
@@ -63,7 +65,24 @@ class Options:
         else:
             self._refuse_those_for_replicas()
 
-    def _take_variables(self) -> None:
+    @property
+    def is_client_cert_optional(self) -> bool:
+        return self.client_cert == "optional" and not self.replicated  # Only nodes call a replica, and they have one.
+
+    def _choose_client_cert(self) -> None:
+        source, value = "client_cert", self.client_cert
+        if value is None:
+            source, value = _variables.CLIENT_CERT, _variables.client_cert()
+        if value not in ("required", "optional"):
+            raise ValueError(f"{source} is {value!r}: want required or optional")
+        if value == "optional" and not self.acl:
+            raise ValueError(
+                f"{source} is 'optional', which needs acl=True or {_variables.ACL}=true: "
+                "nothing else would check a client without a certificate"
+            )
+        object.__setattr__(self, "client_cert", value)
+
+    def _choose_http_port(self) -> None:
         if self.http_port is None:
             object.__setattr__(self, "http_port", _variables.http_port())
 

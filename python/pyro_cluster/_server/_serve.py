@@ -10,7 +10,7 @@ import ssl
 import threading
 import time
 from collections.abc import Callable, Iterable
-from typing import Any
+from typing import Any, Literal
 
 import Pyro5
 
@@ -81,6 +81,7 @@ def serve(
     zone: str | None = None,
     weight: int = 1,
     tolerate: Iterable[type] = (),
+    client_cert: Literal["required", "optional"] | None = None,
 ) -> None:
     """Serve an object until SIGTERM or SIGINT, then shut down gracefully and return.
 
@@ -150,6 +151,9 @@ def serve(
             the status. This can lose data, so save the state first, and read
             `docs/state-reference.md#overriding-a-refusal`. It overrides neither `allow` nor `state_version`. By
             default it names no class. This needs `replicated`.
+        client_cert: With `"optional"`, a server with TLS also admits a client without a certificate, if the nodes
+            would. That needs `acl`, and changes nothing for a replicated object, which only the nodes call. The
+            default is `PCLUSTER_SERVE_CLIENT_CERT`, and then `"required"`.
 
     Raises:
         TypeError: An argument has the wrong type, or `obj` is a class, has no public methods, has an unsupported type
@@ -246,6 +250,7 @@ class Server:
         zone: str | None = None,
         weight: int = 1,
         tolerate: Iterable[type] = (),
+        client_cert: Literal["required", "optional"] | None = None,
     ) -> None:
         if not isinstance(name, str):
             raise TypeError(f"the name comes first, and is a string: got {name!r}")
@@ -319,7 +324,8 @@ class Server:
             address = choose_address(options.host, options.advertise, config.nodes)
             guard = None
             if options.acl:
-                guard = Guard(cluster._client, self.name, [*self._interface.methods, *self._interface.properties])
+                members = [*self._interface.methods, *self._interface.properties]
+                guard = Guard(cluster._client, self.name, members, options.is_client_cert_optional)
                 stack.callback(guard.close)
             dispatcher = self._dispatcher(guard)
             daemon = Daemon(
@@ -332,7 +338,7 @@ class Server:
                 max_request_bytes=MAX_HANDSHAKE_BYTES if options.replicated else options.max_request_bytes,
                 max_handshake_bytes=options.max_handshake_bytes,
                 contracts=announce(type(self._object)),
-                tls=choose_tls(self.name, options.tls, config),
+                tls=choose_tls(self.name, options.tls, config, options.is_client_cert_optional),
                 validate=self._replica.admit if self._replica else lambda _: None,
             )
             stack.callback(daemon.close)

@@ -14,14 +14,20 @@ from .._settings._config import Config
 log = logging.getLogger("pyro_cluster.serve")
 
 
-def choose_tls(name: str, given: ssl.SSLContext | None, config: Config) -> Callable[[], ssl.SSLContext | None]:
+def choose_tls(
+    name: str, given: ssl.SSLContext | None, config: Config, is_client_cert_optional: bool
+) -> Callable[[], ssl.SSLContext | None]:
     """Return the source of each connection's context: the argument, the cluster's settings, or Pyro5's."""
     if given is not None:
-        if config.mutual_tls and given.verify_mode != ssl.CERT_REQUIRED:
-            raise ValueError("the PCLUSTER_TLS settings require mTLS: set the verify_mode of tls to ssl.CERT_REQUIRED")
+        mildest = ssl.CERT_OPTIONAL if is_client_cert_optional else ssl.CERT_REQUIRED
+        if config.mutual_tls and given.verify_mode not in (mildest, ssl.CERT_REQUIRED):
+            raise ValueError(
+                f"the PCLUSTER_TLS settings require mTLS: set the verify_mode of tls to ssl.{mildest.name}"
+            )
         return lambda: given
-    if config.server_tls() is not None:
-        return config.server_tls
+    from_files = config.optional_cert_tls if is_client_cert_optional else config.server_tls
+    if from_files() is not None:
+        return from_files
     if Pyro5.config.SSL:
         if not Pyro5.config.SSL_SERVERCERT:
             raise ValueError("with PYRO_SSL a server needs a certificate: set PYRO_SSL_SERVERCERT")

@@ -14,6 +14,7 @@ F = TypeVar("F", bound=Callable[..., None])
 
 ACL = "PCLUSTER_SERVE_ACL"
 ADVERTISE = "PCLUSTER_SERVE_ADVERTISE"
+CLIENT_CERT = "PCLUSTER_SERVE_CLIENT_CERT"
 HTTP_PORT = "PCLUSTER_SERVE_HTTP_PORT"
 
 
@@ -23,6 +24,10 @@ def _value(name: str) -> str:
 
 def advertise() -> str | None:
     return _value(ADVERTISE) or None
+
+
+def client_cert() -> str:
+    return _value(CLIENT_CERT).lower() or "required"
 
 
 def http_port() -> int | None:

@@ -41,6 +41,8 @@ class Config:
     """The context for connections to nodes and to servers of objects."""
     server_tls: Callable[[], ssl.SSLContext | None] = lambda: None
     """The context for a server of objects. It requires client certificates."""
+    optional_cert_tls: Callable[[], ssl.SSLContext | None] = lambda: None
+    """Like ``server_tls``, but a client may present no certificate."""
     timeout: float | None = None
     """Seconds for a call, if a variable or a context sets them."""
     mutual_tls: bool = False
@@ -91,6 +93,7 @@ def load(
         mutual_tls=mutual_tls,
         settings=(frozenset(settings.items()), secret_file, tls, secret),
         server_tls=Reloading(files.server, files.paths) if files else lambda: None,
+        optional_cert_tls=Reloading(lambda: files.server(ssl.CERT_OPTIONAL), files.paths) if files else lambda: None,
     )
     # Report bad files now, and not as a failure of the first call.
     config.secret()

@@ -99,12 +99,12 @@ class TLSFiles:
         context.hostname_checks_common_name = self.common_name
         return context
 
-    def server(self) -> ssl.SSLContext:
-        """Build a context for a server that admits only clients with a certificate of the CA."""
+    def server(self, verify_mode: ssl.VerifyMode = ssl.CERT_REQUIRED) -> ssl.SSLContext:
+        """Build a context for a server that verifies its clients' certificates with the CA."""
         if self.cert is None:
             raise ValueError("a server needs a certificate for TLS: set PCLUSTER_TLS_CERT and PCLUSTER_TLS_KEY")
         context = self._load(ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), ssl.Purpose.CLIENT_AUTH)
-        context.verify_mode = ssl.CERT_REQUIRED
+        context.verify_mode = verify_mode
         return context
 
     def _ca_files(self) -> list[Path]:
