@@ -152,19 +152,20 @@ class Reloading(Generic[T]):
         self._load = load
         self._paths = paths
         self._loaded: tuple[object, T] | None = None
+        self._logged_error: str | None = None
 
     def __call__(self) -> T:
         loaded = self._loaded
-        version: object = None
         try:
             version = [(s.st_ino, s.st_mtime_ns, s.st_size) for s in map(os.stat, self._paths())]
             if loaded is None or version != loaded[0]:
-                loaded = version, self._load()
+                loaded = self._loaded = version, self._load()
+            self._logged_error = None
         except (OSError, ValueError) as error:
             if loaded is None:
                 raise
-            if version != loaded[0]:
+            # The next call tries again, since a repair such as chmod does not change the version.
+            if str(error) != self._logged_error:
+                self._logged_error = str(error)
                 log.warning("keeping the previous credentials: %s", error)
-            loaded = version, loaded[1]
-        self._loaded = loaded
         return loaded[1]

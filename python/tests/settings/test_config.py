@@ -128,6 +128,22 @@ def test_bad_secret_file(monkeypatch, tmp_path, content, message):
         _config.load()
 
 
+def test_a_file_is_read_again_after_a_failure(monkeypatch, tmp_path, caplog):
+    def refuse(path):
+        raise PermissionError(f"may not read {path}")
+
+    file = tmp_path / "secret"
+    file.write_text("old")
+    monkeypatch.setenv("PCLUSTER_SECRET_FILE", "secret")
+    config = _config.load()
+    file.write_text("rotated")
+    with monkeypatch.context() as unreadable:
+        unreadable.setattr(type(file), "read_bytes", refuse)
+        assert [config.secret(), config.secret()] == ["old", "old"]
+    assert config.secret() == "rotated"
+    assert caplog.text.count("may not read") == 1
+
+
 def test_tls_files(monkeypatch, tmp_path):
     run("tls", "init", "pki")
     run("tls", "issue", "pki", "joe", "ann")
