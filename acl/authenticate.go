@@ -5,9 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
+	"unicode/utf8"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/auth"
@@ -22,6 +24,7 @@ const (
 	// client's connect timeout.
 	resumeTimeout = 250 * time.Millisecond
 	maxResumed    = 10_000
+	maxUserToken  = 512 // bytes; package auth refuses a longer one
 )
 
 // authenticator identifies the clients of an object server with the help of the nodes.
@@ -93,10 +96,16 @@ func (a *authenticator) refresh(ctx context.Context) error {
 // verify checks the token of the handshake of ctx, if there is one.
 func (a *authenticator) verify(ctx context.Context, self python.URI) (naming.Authentication, error) {
 	key, token := servertoken.Presented(ctx)
+	if token == "" {
+		return naming.Authentication{}, nil
+	}
 	a.mu.Lock()
 	last, known := a.verified[key]
 	a.mu.Unlock()
-	if token == "" || (known && a.outage.Load()) {
+	// A failure to verify counts as an outage below, so a user must not be able to cause one, as it
+	// could with a token that names an absent node as its issuer.
+	known = known && (last.Forwarded || isUserToken(token))
+	if known && a.outage.Load() {
 		return last, nil
 	}
 	timeout := nodeTimeout
@@ -126,6 +135,11 @@ func (a *authenticator) verify(ctx context.Context, self python.URI) (naming.Aut
 	}
 	a.verified[key] = verdict
 	return verdict, nil
+}
+
+// isUserToken reports whether a token has the form that any node accepts or refuses by itself.
+func isUserToken(token string) bool {
+	return strings.HasPrefix(token, "p1:") && len(token) <= maxUserToken && utf8.ValidString(token)
 }
 
 // withClient returns ctx with the client of its connection as the caller.  a may be nil.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/pyro-cluster/pyro-cluster/acl"
@@ -90,6 +91,16 @@ func TestAuthenticate(t *testing.T) {
 	replay := core.ProxyOptions{ServerToken: func(python.URI) string { return token }}
 	if err := connect(routed, replay).Ping(ctx); !errors.Is(err, core.ErrAccessDenied) {
 		t.Errorf("a server's token at a node: %v", err)
+	}
+
+	// While the nodes answer, a resumption key does not stand in for a token that they cannot verify.
+	for _, unverifiable := range []string{"", "v1 absent-node Rjoe token", "p1:\xff"} {
+		wantJoe(connect(uri, core.ProxyOptions{ServerToken: as(joe).ServerToken}))
+		key, _, _ := strings.Cut(token, " ")
+		resumed := core.ProxyOptions{ServerToken: func(python.URI) string { return key + " " + unverifiable }}
+		if connect(uri, resumed).Call(ctx, "who", nil) == nil {
+			t.Errorf("a resumption key was admitted with the token %q", unverifiable)
+		}
 	}
 
 	// A guard that intercepts nothing must not tell the nodes that it enforces the rules.

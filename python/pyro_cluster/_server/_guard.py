@@ -32,6 +32,7 @@ _ATTEMPT_TIMEOUT = 0.9  # leaves time for another node
 # The timeout for verifying a known client again. It must be shorter than the client's connect timeout.
 _RESUME_TIMEOUT = 0.25
 _MAX_CALLERS = 10_000
+_MAX_USER_TOKEN = 512  # The nodes refuse a longer one.
 
 
 class _Policy:
@@ -126,6 +127,11 @@ class Guard:
     def _verify(self, annotation: str, audience: str) -> dict[str, Any]:
         key, _, token = annotation.partition(" ")
         known = self._verified.get(key)
+        is_user_token = token.startswith("p1:") and len(token) <= _MAX_USER_TOKEN and token.isprintable()
+        if known and not known["forwarded"] and not is_user_token:
+            # A failure to verify counts as an outage below, so a user must not be able to cause one, as it could with
+            # a token that names an absent node as its issuer.
+            known = None
         if known and self._outage:
             return known
         try:

@@ -177,6 +177,16 @@ def test_strangers_and_bad_tokens(group):
             shop.who()
 
 
+@pytest.mark.parametrize("unverifiable", [b"", b"v1 absent-node Rjoe token"])
+def test_a_resumption_key_is_no_token_while_the_nodes_answer(group, unverifiable):
+    annotation = server_token(JOE, group.uri)
+    with stock(group.uri, PCTK=annotation) as shop:
+        assert shop.who() == "joe"
+    key = annotation.split()[0]
+    with stock(group.uri, PCTK=key + b" " + unverifiable) as shop, pytest.raises(Pyro5.errors.CommunicationError):
+        shop.who()
+
+
 def test_new_rules_end_an_iterator(nodes, group):
     with pc.connect(nodes.address, secret=JOE, timeout=60) as joe:
         items = joe.proxy("shop").items()
