@@ -130,12 +130,14 @@ func (c *Client) single(ctx context.Context, name string) (failover.Group, error
 // member.  If its only member has just lost its lease, Resolve waits for it until the deadline of ctx.
 //
 // A URI with the address of a name server is resolved there.  If that is one of this client's
-// nodes, any of them may answer.
+// nodes, any of them may answer.  Another name server gets neither the Handshake nor the
+// Credentials of this client.  A node is recognized by its port, with any host name that resolves to
+// an address that the client was given or that the node advertises.
 func (c *Client) Resolve(ctx context.Context, uri python.URI) (python.URI, error) {
 	if uri.Protocol == "PYRO" {
 		return uri, nil
 	}
-	if elsewhere := uri.Host != "" || uri.Socket != ""; elsewhere && !slices.Contains(c.Addresses(), protocol.Location(uri)) {
+	if elsewhere := uri.Host != "" || uri.Socket != ""; elsewhere && !c.isOwnNode(ctx, uri) {
 		return c.resolveAt(ctx, uri)
 	}
 	switch uri.Protocol {
@@ -161,18 +163,6 @@ func (c *Client) resolveName(ctx context.Context, name string) (python.URI, erro
 		err = lookUp()
 	}
 	return e.URI, err
-}
-
-// resolveAt asks the name server in uri, through a temporary client.
-func (c *Client) resolveAt(ctx context.Context, uri python.URI) (python.URI, error) {
-	node := protocol.Location(uri)
-	other, err := NewClient([]string{node}, c.opts)
-	if err != nil {
-		return python.URI{}, err
-	}
-	defer other.Close()
-	uri.Host, uri.Port, uri.Socket = "", 0, ""
-	return other.Resolve(ctx, uri)
 }
 
 func (c *Client) resolveTags(ctx context.Context, tags []string) (python.URI, error) {
