@@ -154,7 +154,24 @@ func parseNetwork(text string) (netip.Prefix, error) {
 // Secret accepts clients that know one of the shared secrets.  Several allow rotation.  The part of
 // a secret before its first colon becomes the client's principal: "billing:9fK2…" identifies
 // billing.
+//
+// A secret such as "ops:", which has only a name, gets a warning in [slog.Default].
 func Secret(secrets ...string) (Check, error) {
+	if slices.ContainsFunc(secrets, isNameOnly) {
+		slog.Warn(nameOnlyWarning)
+	}
+	return oneOfSecrets(secrets)
+}
+
+const nameOnlyWarning = "a secret has nothing after its name, and admits whoever knows the name"
+
+// isNameOnly reports whether a secret is what "ops:$SECRET" becomes if the variable is unset.
+func isNameOnly(secret string) bool {
+	_, key, isNamed := strings.Cut(secret, ":")
+	return isNamed && strings.TrimSpace(key) == ""
+}
+
+func oneOfSecrets(secrets []string) (Check, error) {
 	if len(secrets) == 0 || slices.Contains(secrets, "") {
 		return nil, errors.New("auth: the secret is empty")
 	}

@@ -27,12 +27,13 @@ import (
 func SecretFile(file string) (Check, error) { return SecretFileWithLogger(file, nil) }
 
 // SecretFileWithLogger is like [SecretFile], but logs errors in a changed file, once per error.  A
-// nil logger discards them.
+// nil logger discards them.  It also warns of a line such as "ops:", which has a name and no secret.
+// With a nil logger, that warning goes to [slog.Default].
 func SecretFileWithLogger(file string, log *slog.Logger) (Check, error) {
+	f := &secretFile{path: file, log: log, warnings: log}
 	if log == nil {
-		log = slog.New(slog.DiscardHandler)
+		f.log, f.warnings = slog.New(slog.DiscardHandler), slog.Default()
 	}
-	f := &secretFile{path: file, log: log}
 	if err := f.readLocked(); err != nil {
 		return nil, err
 	}
@@ -51,8 +52,9 @@ func SecretFileWithLogger(file string, log *slog.Logger) (Check, error) {
 
 // secretFile follows the changes of a file.
 type secretFile struct {
-	path string
-	log  *slog.Logger
+	path     string
+	log      *slog.Logger
+	warnings *slog.Logger
 
 	// mu protects what follows.  It is held while the file is read, so that an older version never
 	// replaces a newer one.
@@ -95,6 +97,9 @@ func (f *secretFile) readLocked() error {
 	if err != nil {
 		return fmt.Errorf("auth: secrets: %s: %w", f.path, err)
 	}
+	for _, line := range next.nameOnlyLines {
+		f.warnings.Warn(nameOnlyWarning, "file", f.path, "line", line)
+	}
 	f.last = next
 	return nil
 }
@@ -104,6 +109,8 @@ type secrets struct {
 	content []byte
 	check   Check
 	keys    map[string][][]byte // signing keys by name; a name has several during a rotation
+
+	nameOnlyLines []int // the numbers of lines such as "ops:"
 }
 
 // keyFor finds the key that signed a token.  It returns a map from the token's name to that key, or
@@ -154,6 +161,9 @@ func parseSecrets(content []byte) (*secrets, error) {
 		if name == tokenVersion {
 			return nil, fmt.Errorf("line %d: %s cannot be a name, since tokens begin with it", line.Number, tokenVersion)
 		}
+		if isNameOnly(line.Text) {
+			s.nameOnlyLines = append(s.nameOnlyLines, line.Number)
+		}
 		accepted = append(accepted, name+":"+key)
 		for _, key := range slices.Compact([]string{key, spacedKey}) {
 			if len(key) >= minKeyBytes {
@@ -161,6 +171,6 @@ func parseSecrets(content []byte) (*secrets, error) {
 			}
 		}
 	}
-	s.check, err = Secret(accepted...)
+	s.check, err = oneOfSecrets(accepted)
 	return s, err
 }

@@ -129,3 +129,20 @@ func TestEmptiedSecretFileIsLoggedOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestNameWithoutSecretIsLoggedOnceAndAdmitted(t *testing.T) {
+	t.Parallel()
+	var log strings.Builder
+	file := saveAs(t, "", "ann:hidden\nops:\n")
+	check := mustCheck(t)(SecretFileWithLogger(file, slog.New(slog.NewTextHandler(&log, nil))))
+	for _, line := range []string{"line=2", "line=3"} {
+		for range 2 {
+			wantReason(t, line, check(t.Context(), "ops:"), "")
+		}
+		if got := log.String(); strings.Count(got, "WARN") != 1 || !strings.Contains(got, line) || strings.Contains(got, "hidden") {
+			t.Errorf("logged %q, want one warning with %s", got, line)
+		}
+		log.Reset()
+		saveAs(t, file, "# users\nann:hidden:\nops : \n")
+	}
+}
