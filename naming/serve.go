@@ -86,6 +86,7 @@ func Serve(ctx context.Context, objects map[string]any, opts ServeOptions) (err 
 	if err := opts.advertiseFromEnv(); err != nil {
 		return fmt.Errorf("naming: serve: %w", err)
 	}
+	opts.warnOfEnv()
 	options, err := optionsByObject(objects, opts.Object)
 	if err != nil {
 		return err

@@ -2,6 +2,7 @@ package naming
 
 import (
 	"fmt"
+	"log/slog"
 	"net"
 	"net/url"
 	"os"
@@ -9,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/sys/serveenv"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/parse"
 	"github.com/pyro-cluster/pyro-cluster/internal/text/textfile"
 )
 
@@ -50,4 +52,18 @@ func canAdvertise(address string) bool {
 	}
 	_, err = strconv.ParseUint(parsed.Port(), 10, 16)
 	return err == nil || parsed.Port() == ""
+}
+
+// warnOfEnv warns of unknown variables, and of a deployment that expects a guard which the program lacks.
+func (o *ServeOptions) warnOfEnv() {
+	for _, name := range serveenv.Unknown() {
+		o.logger().Warn("a variable sets nothing", slog.String("variable", name), slog.Any("known", serveenv.Names()))
+	}
+	value, isSet := os.LookupEnv(serveenv.ACL)
+	isOn, err := parse.Bool(textfile.Trim(value))
+	isOffOnPurpose := err == nil && !isOn
+	if isSet && !isOffOnPurpose && o.Object.Intercept == nil {
+		o.logger().Warn("this server does not enforce the ACL: in Go that needs a guard in Object.Intercept, see docs/go-security.md",
+			slog.String(serveenv.ACL, value))
+	}
 }

@@ -2,6 +2,7 @@ package naming
 
 import (
 	"context"
+	"log/slog"
 	"strings"
 	"testing"
 
@@ -56,5 +57,30 @@ func TestAdvertisedPodListensOnItsAddress(t *testing.T) {
 		if err != nil || opts.Address != tt.listens || opts.Daemon.Advertise != tt.advertises {
 			t.Errorf("%+v: got %q, %q, %v", tt, opts.Address, opts.Daemon.Advertise, err)
 		}
+	}
+}
+
+func TestServeWarnsOfMissingGuard(t *testing.T) {
+	n := startNode(t, newFakeStore())
+	for _, tt := range []struct {
+		name, value string
+		warns       bool
+	}{
+		{"PCLUSTER_SERVE_ACL", "true", true},
+		{"PCLUSTER_SERVE_ACL", "", true},
+		{"PCLUSTER_SERVE_ALC", "true", true},
+		{"PCLUSTER_SERVER_ACL", "true", true},
+		{"PCLUSTER_SERVE_ACL", "false", false},
+		{"PCLUSTER_SERVE_HTTP_PORT", "8080", false},
+		{"PCLUSTER_SERVE_CLIENT_CERT", "optional", false},
+	} {
+		t.Run(tt.name+"="+tt.value, func(t *testing.T) {
+			t.Setenv(tt.name, tt.value)
+			var log strings.Builder
+			_, err := serveOnce(t, n, ServeOptions{Client: ClientOptions{Logger: slog.New(slog.NewTextHandler(&log, nil))}})
+			if err != nil || strings.Contains(log.String(), tt.name) != tt.warns {
+				t.Errorf("got %v, and logged %q", err, &log)
+			}
+		})
 	}
 }

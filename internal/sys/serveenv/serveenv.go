@@ -4,6 +4,8 @@ package serveenv
 import (
 	"fmt"
 	"net/netip"
+	"os"
+	"slices"
 	"strings"
 )
 
@@ -25,6 +27,18 @@ const (
 
 // Names returns the variables that begin with PCLUSTER_SERVE_.
 func Names() []string { return []string{ACL, Advertise, ClientCert, HTTPPort} }
+
+// Unknown returns the variables of this process that look like those of [Names], and are none of them.
+func Unknown() (names []string) {
+	for _, entry := range os.Environ() {
+		name, _, _ := strings.Cut(entry, "=")
+		looksLikeOurs := strings.HasPrefix(name, prefix) || name == "PCLUSTER_SERVER_ACL" || name == "PCLUSTER_ACL"
+		if looksLikeOurs && !slices.Contains(Names(), name) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
 
 // ExpandIP replaces {ip} in a host name as the DNS of Kubernetes names pods: 10.0.0.7 becomes 10-0-0-7.
 func ExpandIP(host, ip string) (string, error) {

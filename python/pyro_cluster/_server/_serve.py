@@ -309,6 +309,8 @@ class Server:
         check_thread_may_start(f"the server of {self.name!r}")
         notice_fork()
         options = self._options
+        is_guarded = options.acl or options.replicated  # The nodes check the calls of a replicated object.
+        _variables.warn_of_mistakes(self.name, is_guarded)
         with contextlib.ExitStack() as stack:
             guard_forks(self, keep_handler=True)  # released programs may rely on their handler in a child
             stack.callback(unguard_forks, self)

@@ -10,6 +10,7 @@ import Pyro5
 import Pyro5.socketutil
 
 from .._settings._config import Config
+from .._settings._mistakes import TLS_CA, mistake_in
 
 log = logging.getLogger("pyro_cluster.serve")
 
@@ -44,4 +45,6 @@ def choose_tls(
             "pass tls=, or set PCLUSTER_TLS_CERT, _KEY and _CA",
             name,
         )
+    elif mistake := mistake_in(TLS_CA):
+        log.warning("%s: this server listens in plain text: %s", name, mistake)
     return lambda: None

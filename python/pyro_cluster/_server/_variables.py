@@ -2,13 +2,18 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
+import logging
 import os
 from collections.abc import Callable
 from typing import Any, TypeVar, cast
 
 from .._settings._config import boolean_variable
 from .._settings._credentials import trim
+from .._settings._mistakes import mistake_in, resembles
+
+log = logging.getLogger("pyro_cluster.serve")
 
 F = TypeVar("F", bound=Callable[..., None])
 
@@ -16,6 +21,7 @@ ACL = "PCLUSTER_SERVE_ACL"
 ADVERTISE = "PCLUSTER_SERVE_ADVERTISE"
 CLIENT_CERT = "PCLUSTER_SERVE_CLIENT_CERT"
 HTTP_PORT = "PCLUSTER_SERVE_HTTP_PORT"
+_ALL = (ACL, ADVERTISE, CLIENT_CERT, HTTP_PORT)
 
 
 def _value(name: str) -> str:
@@ -50,3 +56,22 @@ def with_default_acl(function: F) -> F:
         function(*args, **options)
 
     return cast(F, with_default)
+
+
+def warn_of_mistakes(server: str, is_guarded: bool) -> None:
+    """Warn of unknown variables, and of a server that enforces no ACL although somebody seems to have asked for it."""
+    reason = None if is_guarded else _why_acl_is_off()
+    if reason:
+        log.warning("%s: this server does not enforce the ACL: %s", server, reason)
+    for name in sorted(os.environ):
+        is_unknown = name.startswith("PCLUSTER_SERVE_") and name not in _ALL
+        was_reported = reason is not None and resembles(name, ACL)
+        if is_unknown and not was_reported:
+            log.warning("%s: %s sets nothing: a server reads %s", server, name, ", ".join(_ALL))
+
+
+def _why_acl_is_off() -> str | None:
+    with contextlib.suppress(ValueError):  # A bad value is no error if the program passes the argument.
+        if boolean_variable(ACL):
+            return f"the program passes acl=False, which overrides {ACL}"
+    return mistake_in(ACL)

@@ -15,8 +15,10 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from .._io._runtime import log
 from ._credentials import SYSTEM_CA, Reloading, TLSFiles, read_secret, trim
 from ._duration import parse_duration
+from ._mistakes import TLS_CA, mistake_in
 
 DEFAULT_PORT = 9090
 
@@ -96,8 +98,10 @@ def load(
         optional_cert_tls=Reloading(lambda: files.server(ssl.CERT_OPTIONAL), files.paths) if files else lambda: None,
     )
     # Report bad files now, and not as a failure of the first call.
-    config.secret()
-    config.client_tls()
+    has_secret = bool(config.secret())
+    has_tls = config.client_tls() is not None
+    if has_secret and not has_tls and (mistake := mistake_in(TLS_CA)):
+        log.warning("the secret travels in plain text: %s", mistake)
     return config
 
 

@@ -118,3 +118,34 @@ def test_a_bad_value_names_its_variable(server, monkeypatch, name, value):
     monkeypatch.setenv(f"PCLUSTER_SERVE_{name}", value)
     with pytest.raises(ValueError, match=f"PCLUSTER_SERVE_{name} is '{value}'"), server("bad", host="localhost"):
         pass
+
+
+@pytest.mark.parametrize(
+    ("name", "value", "warning"),
+    [
+        ("SERVE_ACL", "", "PCLUSTER_SERVE_ACL is empty"),
+        ("SERVE_ACL", "true", "the program passes acl=False"),
+        ("SERVE_ALC", "true", "did you mean PCLUSTER_SERVE_ACL?"),
+        ("SERVER_ACL", "true", "did you mean PCLUSTER_SERVE_ACL?"),
+        ("ACL", "true", "did you mean PCLUSTER_SERVE_ACL?"),
+        ("SERVE_GUARD", "true", "PCLUSTER_SERVE_GUARD sets nothing"),
+        ("TLS_CA", "", "PCLUSTER_TLS_CA is empty"),
+        ("TLS_CA_FILE", "ca.pem", "did you mean PCLUSTER_TLS_CA?"),
+        ("SERVE_ACL", "false", None),
+        ("SERVE_HTTP_PORT", "", None),
+        ("ACL_FILE", "rules.yaml", None),  # The nodes read these three.
+        ("TLS", "optional", None),
+        ("TLS_CLIENT_CA", "ca.pem", None),
+    ],
+)
+def test_a_guard_that_is_off_by_mistake_gets_a_warning(server, monkeypatch, caplog, name, value, warning):
+    monkeypatch.setenv(f"PCLUSTER_{name}", value)
+    with server("unguarded", acl=False):
+        warnings = [message for message in caplog.messages if "PCLUSTER_" in message]
+    assert [warning in message for message in warnings] == ([True] if warning else [])
+
+
+def test_a_client_warns_before_it_sends_its_secret_in_plain_text(shared_cluster, monkeypatch, caplog):
+    monkeypatch.setenv("PCLUSTER_TSL_CA", "ca.pem")
+    with pc.connect(shared_cluster.address, secret="made up", lazy=True):
+        assert "did you mean PCLUSTER_TLS_CA?" in caplog.text
