@@ -1,4 +1,4 @@
-# The same image as "make image" writes without an engine: a static program and nothing else, run by nobody.
+# The same image as "make image" writes without an engine: a static program and three empty directories.
 #
 #   podman build -t localhost/pyro-cluster:devel .
 ARG GO_VERSION=1.26
@@ -15,6 +15,7 @@ RUN go mod download
 COPY . .
 RUN CGO_ENABLED=0 GOOS=linux GOARCH=${TARGETARCH} \
     go build -trimpath -buildvcs=false -ldflags "-s -w -X main.version=${VERSION}" -o /pyro-cluster ./cmd/pyro-cluster
+RUN mkdir -p /empty /top/tmp && chmod 1777 /top/tmp
 
 FROM scratch
 ARG VERSION
@@ -24,6 +25,10 @@ LABEL org.opencontainers.image.title="pyro-cluster" \
       org.opencontainers.image.licenses="MIT" \
       org.opencontainers.image.version="${VERSION}"
 COPY --from=build --chown=0:0 --chmod=0755 /pyro-cluster /pyro-cluster
+COPY --from=build /top/ /
+# Docker and Podman give a new volume the owner of the directory over which it is mounted.
+COPY --from=build --chown=65532:65532 /empty /data
+COPY --from=build --chown=65532:65532 /empty /backups
 # A number, so that Kubernetes can tell that it is not root.
 USER 65532:65532
 WORKDIR /

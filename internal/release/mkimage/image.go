@@ -18,12 +18,12 @@ import (
 
 const (
 	entrypoint = "/pyro-cluster"
-	// user is a number, so that Kubernetes can tell that it is not root.  It has no name, as there
-	// is no /etc/passwd.
-	user = "65532:65532"
+	// userID is also that of the group.  It has no name, as there is no /etc/passwd, and so
+	// Kubernetes can tell that it is not root.
+	userID = 65532
 )
 
-// newImage returns an image that has the program and nothing else.
+// newImage returns an image that has the program and a few empty directories.
 func newImage(o options, program []byte) (v1.Image, error) {
 	files, err := layerTar(program, o.created)
 	if err != nil {
@@ -51,7 +51,7 @@ func newImage(o options, program []byte) (v1.Image, error) {
 	config.Created = v1.Time{Time: o.created}
 	config.Config = v1.Config{
 		Entrypoint: []string{entrypoint},
-		User:       user,
+		User:       fmt.Sprintf("%d:%d", userID, userID),
 		WorkingDir: "/",
 		ExposedPorts: map[string]struct{}{
 			"9090/tcp": {}, // clients
@@ -75,10 +75,24 @@ func labels(o options) map[string]string {
 	}
 }
 
-// layerTar returns the file system, which root owns: the program cannot change itself.
+// writableDirs are where the user may write.  Docker and Podman give a new volume the owner of the
+// directory over which it is mounted.
+var writableDirs = []tar.Header{
+	{Name: "backups/", Mode: 0o755, Uid: userID, Gid: userID},
+	{Name: "data/", Mode: 0o755, Uid: userID, Gid: userID},
+	{Name: "tmp/", Mode: 0o1777},
+}
+
+// layerTar returns the file system.  Root owns the program, so that it cannot change itself.
 func layerTar(program []byte, created time.Time) ([]byte, error) {
 	var b bytes.Buffer
 	w := tar.NewWriter(&b)
+	for _, dir := range writableDirs {
+		dir.Typeflag, dir.ModTime, dir.Format = tar.TypeDir, created, tar.FormatUSTAR
+		if err := w.WriteHeader(&dir); err != nil {
+			return nil, err
+		}
+	}
 	err := addFile(w, entrypoint[1:], 0o755, created, program)
 	if err == nil {
 		err = w.Close()

@@ -138,8 +138,11 @@ func TestImage(t *testing.T) {
 	}
 
 	u := unpack(t, archive)
-	if got := slices.Collect(maps.Keys(u.files)); !slices.Equal(got, []string{"pyro-cluster"}) {
-		t.Fatalf("files: got %v, want the program alone", got)
+	if got := slices.Sorted(maps.Keys(u.files)); !slices.Equal(got, []string{"backups/", "data/", "pyro-cluster", "tmp/"}) {
+		t.Fatalf("files: got %v, want the program and three directories", got)
+	}
+	if data, tmp := u.headers["data/"], u.headers["tmp/"]; data.Uid != 65532 || tmp.Mode != 0o1777 {
+		t.Errorf("/data belongs to %d, and /tmp has the mode %o: want both writable", data.Uid, tmp.Mode)
 	}
 	if h := u.headers["pyro-cluster"]; h.Mode != 0o755 || h.Uid != 0 || h.Gid != 0 || h.ModTime.Unix() != 1700000000 {
 		t.Errorf("file: got mode %o, owner %d:%d, time %v", h.Mode, h.Uid, h.Gid, h.ModTime)
