@@ -58,7 +58,7 @@ func TestDashboard(t *testing.T) {
 	variables := map[string]bool{"__rate_interval": true}
 	for _, v := range d.Templating.List {
 		variables[v.Name] = true
-		query := regexp.MustCompile(`^label_values\((.*), ([a-z]+)\)$`).FindStringSubmatch(v.Definition)
+		query := regexp.MustCompile(`^label_values\((.*), ([a-z_]+)\)$`).FindStringSubmatch(v.Definition)
 		if query == nil {
 			continue // the data source
 		}
@@ -94,6 +94,7 @@ func TestDashboard(t *testing.T) {
 					shown[m.name] = true
 				}
 			}
+			checkOneCluster(t, p.Title, target.Expr)
 			checkLegend(t, all, p.Title, target.Expr, target.LegendFormat)
 		}
 	}
@@ -101,6 +102,21 @@ func TestDashboard(t *testing.T) {
 	for name := range all {
 		if strings.HasPrefix(name, "pyro_") && !shown[name] && !slices.Contains(notShown, name) {
 			t.Errorf("%s is in no panel", name)
+		}
+	}
+}
+
+var seriesSelector = regexp.MustCompile(`\b(pyro|process|go)_\w+(\{[^}]*\})?`)
+
+// checkOneCluster checks that an expression tells clusters apart by the labels that the alerts use.
+// Otherwise the leader of one cluster would hide that another has none.
+func checkOneCluster(t *testing.T, title, expr string) {
+	t.Helper()
+	for _, selector := range seriesSelector.FindAllString(expr, -1) {
+		for _, variable := range []string{"$cluster", "$namespace", "$pyro_cluster"} {
+			if !strings.Contains(selector, variable) {
+				t.Errorf("panel %q: %s ignores %s", title, selector, variable)
+			}
 		}
 	}
 }

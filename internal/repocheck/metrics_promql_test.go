@@ -2,11 +2,15 @@ package repocheck
 
 import (
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 )
+
+// targetLabels come from Prometheus, so any metric may have them.
+var targetLabels = map[string]bool{"job": true, "instance": true, "cluster": true, "namespace": true, "pyro_cluster": true}
 
 // checkExpr returns what is wrong with the names in an expression of PromQL.  It is no parser: it
 // finds names of metrics, labels and functions that do not exist, which is what goes wrong when the
@@ -16,7 +20,7 @@ func checkExpr(all map[string]*metric, expr string) (problems []string) {
 	if err := checkBrackets(expr); err != "" {
 		complain("%s", err)
 	}
-	known := map[string]bool{"job": true, "instance": true, "cluster": true, "namespace": true, "pyro_cluster": true}
+	known := maps.Clone(targetLabels)
 	expr = selector.ReplaceAllStringFunc(expr, func(s string) string {
 		parts := selector.FindStringSubmatch(s)
 		m := find(all, parts[1])
@@ -50,11 +54,11 @@ func checkExpr(all map[string]*metric, expr string) (problems []string) {
 	for _, at := range identifier.FindAllStringIndex(expr, -1) {
 		word, rest := expr[at[0]:at[1]], strings.TrimSpace(expr[at[1]:])
 		switch {
+		case slices.Contains([]string{"and", "or", "unless", "bool", "offset"}, word):
 		case strings.HasPrefix(rest, "("):
 			if !functions[word] {
 				complain("no function %s", word)
 			}
-		case slices.Contains([]string{"and", "or", "unless", "bool", "offset"}, word):
 		case find(all, word) == nil:
 			complain("no metric %s", word)
 		}
@@ -99,7 +103,7 @@ func checkMatchers(m *metric, name, matchers string, complain func(string, ...an
 		label, value := parts[1], parts[3]
 		values := m.labels[label]
 		switch {
-		case label == "job" || label == "instance" || label == "pyro_cluster" || strings.HasPrefix(value, "$") && values != nil:
+		case targetLabels[label] || strings.HasPrefix(value, "$") && values != nil:
 		case values == nil:
 			complain("%s has no label %s, only %v", name, label, m.labelNames())
 		case closed[label]:
