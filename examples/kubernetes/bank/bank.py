@@ -8,7 +8,7 @@ import pyro_cluster as pc
 @pc.atomic
 class Bank:
     def __init__(self) -> None:
-        self.accounts: dict[str, int] = {}
+        self.accounts: pc.Table[str, int] = pc.Table()
 
     def deposit(self, name: str, amount: int) -> int:
         if amount <= 0:
@@ -23,5 +23,6 @@ class Bank:
 
 if __name__ == "__main__":
     logging.basicConfig(level=logging.INFO)
-    # Tables live in memory. With this limit a call fails before the pod's limit of 256 MiB gets it killed.
-    pc.serve("bank", Bank(), replicated=True, http_port=8080, max_table_bytes=32 << 20)
+    # An account counts as about 20 bytes, but takes 150 more in memory. So this limit refuses a call at
+    # about 400,000 accounts, well before the pod's limit of 256 MiB gets it killed.
+    pc.serve("bank", Bank(), replicated=True, http_port=8080, max_table_bytes=8 << 20)
