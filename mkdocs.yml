@@ -121,11 +121,13 @@ nav:
       - Deploy:
           - production.md
           - kubernetes.md
+          - kubernetes-security.md
           - security.md
           - rights.md
           - gateway.md
       - Run:
           - operating.md
+          - kubernetes-operations.md
           - replicated-operations.md
           - upgrading.md
           - upgrading-older.md

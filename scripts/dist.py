@@ -55,6 +55,7 @@ def build(source: Path, version: str, architectures: list[str], image: str) -> N
     set_value(source / "internal/versions/product.go", "const Product = ", f'"{version}"')
     set_value(source / "python/pyro_cluster/__init__.py", "__version__ = ", f'"{version}"')
     set_value(source / "deploy/k8s/chart/values.yaml", "image: ", image)
+    set_value(source / "deploy/k8s/server-chart/values.yaml", "  image: ", image)  # that of the sidecar
 
     make = ["make", "--no-print-directory", "--old-file=venv", f"VERSION={version}"]
     for arch in architectures:

@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
@@ -40,6 +41,26 @@ func install(t *testing.T, chart, release string, flags ...string) *manifests {
 		t.Fatalf("%v: %v\n%s", flags, err, out)
 	}
 	return m
+}
+
+// checkRefusals checks that each row's values, after the common ones, fail with the row's text.
+func checkRefusals(t *testing.T, chart, common string, rows map[string]string) {
+	t.Helper()
+	for values, want := range rows {
+		if out, err := helm(t, "template", "names", chart, "--set", common, "--set", values); err == nil || !strings.Contains(out, want) {
+			t.Errorf("%s: got %v and %q, want an error with %q", values, err, out, want)
+		}
+	}
+}
+
+// first returns a custom resource of a kind, or nil.
+func (m *manifests) first(kind string) *custom {
+	for _, c := range m.customs {
+		if c.Kind == kind {
+			return c
+		}
+	}
+	return nil
 }
 
 // same reports whether two installs have the same objects.  Helm may order the Services in another
@@ -162,18 +183,14 @@ func TestChartValues(t *testing.T) {
 	if got := install(t, chart, "names", "--set", "image=registry.example.org/pyro-cluster:v1").node().Image; got != "registry.example.org/pyro-cluster:v1" {
 		t.Errorf("image: got %s", got)
 	}
-	for values, want := range map[string]string{
+	checkRefusals(t, chart, "", map[string]string{
 		"replica=3":                    "additional properties 'replica' not allowed",
 		"clientTLS.verifyClients=true": "clientTLS.mode is off",
 		"backups.every=1d":             "does not match pattern",
 		"restore.claim=old":            "needs restore.from",
 		"replicas=0":                   "minimum",
 		"tls.mode=always":              "value must be one of 'off', 'optional', 'required'",
-	} {
-		if out, err := helm(t, "template", "names", chart, "--set", values); err == nil || !strings.Contains(out, want) {
-			t.Errorf("%s: got %v and %q, want an error with %q", values, err, out, want)
-		}
-	}
+	})
 	for _, name := range []string{"pyro-cluster", "pcluster", "pcluster-http", "1st", "my.names", "no", "null", strings.Repeat("n", 53)} {
 		if out, err := helm(t, "template", name, chart); err == nil || !strings.Contains(out, "Give it another name") {
 			t.Errorf("release %s: got %v and %q, want an error", name, err, out)
@@ -215,35 +232,18 @@ func TestChartSecurityAndExtras(t *testing.T) {
 	for _, problem := range check(m) {
 		t.Error(problem)
 	}
-	given := flags(m.node())
-	for _, v := range m.node().Env {
-		given[v.Name] = v.Value
-	}
-	sources := map[string]string{} // by mount path
-	for _, mount := range m.node().VolumeMounts {
-		for _, v := range m.pod().Volumes {
-			switch {
-			case v.Name != mount.Name:
-			case v.Secret != nil:
-				sources[mount.MountPath] = v.Secret.SecretName
-			case v.ConfigMap != nil:
-				sources[mount.MountPath] = v.ConfigMap.Name
-			default:
-				sources[mount.MountPath] = v.Name
-			}
-		}
-	}
 	for setting, want := range map[string]string{
 		"PCLUSTER_TLS_CERT": "names-client-tls", "tls-client-ca": "names-client-tls", "PCLUSTER_SECRET_FILE": "clients",
-		"acl-file": m.configMaps[0].Name, "PCLUSTER_AUDIT_LOG": "audit",
 	} {
-		if got := sources[filepath.Dir(given[setting])]; got != want {
-			t.Errorf("%s=%s is in the volume %q, want %s", setting, given[setting], got, want)
+		if got := secretOf(m.pod(), setting); got != want {
+			t.Errorf("%s is in the Secret %q, want %s", setting, got, want)
 		}
 	}
-	if _, err := acl.Parse(m.configMaps[0].Data[filepath.Base(given["acl-file"])]); err != nil {
-		t.Errorf("the rules: %v", err)
+	mounts, volumes := m.node().VolumeMounts, m.pod().Volumes
+	if settings(m.node())["PCLUSTER_AUDIT_LOG"] == "" || mounts[len(mounts)-1].Name != "audit" || volumes[len(volumes)-1].Name != "audit" {
+		t.Errorf("the extra variable or volume is missing in %+v", m.pod())
 	}
+	checkOwnRules(t, &m.statefulSets[0].Spec.Template)
 	annotations := m.statefulSets[0].Spec.Template.Annotations
 	if annotations["example.org/team"] != "payments" || m.pod().Affinity == nil {
 		t.Errorf("got the annotations %v and the affinity %v, want those of the values", annotations, m.pod().Affinity)
@@ -251,6 +251,40 @@ func TestChartSecurityAndExtras(t *testing.T) {
 	changed := install(t, chart, "names", "--values", "testdata/values.yaml", "--set", "acl.rules[1].who=ann")
 	if reflect.DeepEqual(changed.statefulSets, m.statefulSets) {
 		t.Error("other rules do not restart the nodes")
+	}
+}
+
+// checkOwnRules checks that a pod has valid rules, and has them from itself.  From a shared object, a
+// typo would reach the old pods too.
+func checkOwnRules(t *testing.T, pod *corev1.PodTemplateSpec) {
+	t.Helper()
+	i := slices.IndexFunc(pod.Spec.Volumes, func(v corev1.Volume) bool { return v.Name == "acl" && v.DownwardAPI != nil })
+	if i < 0 {
+		t.Fatalf("got the volumes %v, want the rules by the downward API", pod.Spec.Volumes)
+	}
+	annotation := strings.Split(pod.Spec.Volumes[i].DownwardAPI.Items[0].FieldRef.FieldPath, "'")[1]
+	if _, err := acl.Parse(pod.Annotations[annotation]); err != nil || pod.Annotations[annotation] == "" {
+		t.Errorf("the rules %q: %v", pod.Annotations[annotation], err)
+	}
+}
+
+func TestChartProduction(t *testing.T) {
+	t.Parallel()
+	m := install(t, chart, "names", production)
+	checkOwnRules(t, &m.jobs[0].Spec.Template)
+	if selects(m.statefulSets[0].Spec.Selector, m.jobs[0].Spec.Template.Labels) {
+		t.Error("the check of the ACL counts as a node")
+	}
+	m.jobs = nil // the rules are for pods that keep running
+	for _, problem := range check(m) {
+		t.Error(problem)
+	}
+	var alerts struct{ Groups any }
+	if err := yaml.Unmarshal(readFile(t, "../prometheus/alerts.yaml"), &alerts); err != nil {
+		t.Fatal(err)
+	}
+	if !reflect.DeepEqual(m.first("PrometheusRule").Spec.Groups, alerts.Groups) {
+		t.Error("the chart has other alerts than deploy/prometheus: run make chart-alerts")
 	}
 }
 
@@ -305,7 +339,9 @@ func TestChartSeparateMachines(t *testing.T) {
 // Values that "helm upgrade --reuse-values" takes from an older chart lack keys, and may mount /tmp.
 func TestChartOlderValues(t *testing.T) {
 	t.Parallel()
-	if !install(t, chart, "names", "--set", "networkPolicy=null,separateMachines=null").same(install(t, chart, "names")) {
+	const missing = "networkPolicy=null,separateMachines=null,certManager=null,prometheusRule=null,fullnameOverride=null," +
+		"podLabels=null,serviceAccountName=null,acl.administrator=null,clientTLS.adminSecret=null"
+	if !install(t, chart, "names", "--set", missing).same(install(t, chart, "names")) {
 		t.Error("missing keys do not mean the defaults")
 	}
 	m := install(t, chart, "names", "--set-json", `extraVolumes=[{"name":"own","emptyDir":{}}],extraVolumeMounts=[{"name":"own","mountPath":"/tmp"}]`)

@@ -9,12 +9,10 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
-	"sigs.k8s.io/yaml"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
@@ -82,18 +80,16 @@ func TestArguments(t *testing.T) {
 	}
 }
 
-// TestCertificates makes the Secret of overlays/tls by the commands in docs/kubernetes.md, and
-// compares what the document asks cert-manager for.
+// TestCertificates makes the Secret of overlays/tls by the commands in docs/kubernetes-security.md.
 func TestCertificates(t *testing.T) {
 	t.Parallel()
-	doc, err := os.ReadFile("../../docs/kubernetes.md")
+	doc, err := os.ReadFile("../../docs/kubernetes-security.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	commands := regexp.MustCompile(`(?s)\n(    pyro-cluster tls .*?)    kubectl create secret .*?(--from-file=.*?)\n\n`).FindSubmatch(doc)
-	request := regexp.MustCompile("(?s)```yaml\n(apiVersion: cert-manager.io.*?)```").FindSubmatch(doc)
-	if commands == nil || request == nil {
-		t.Fatal("docs/kubernetes.md has no commands that begin with pyro-cluster tls, or no Certificate")
+	if commands == nil {
+		t.Fatal("docs/kubernetes-security.md has no commands that begin with pyro-cluster tls")
 	}
 	cmd := exec.CommandContext(t.Context(), "sh", "-e", "-c", string(commands[1]))
 	cmd.Dir = t.TempDir()
@@ -124,18 +120,6 @@ func TestCertificates(t *testing.T) {
 	}
 	if err := cluster.CheckNodeCertificate(pair.Leaf, cluster.DefaultNodeURI); err != nil {
 		t.Error(err)
-	}
-
-	var asked struct {
-		Spec struct{ DNSNames, URIs []string }
-	}
-	if err := yaml.Unmarshal(request[1], &asked); err != nil {
-		t.Fatal(err)
-	}
-	got := asked.Spec
-	missing := slices.ContainsFunc(got.DNSNames, func(name string) bool { return !slices.Contains(pair.Leaf.DNSNames, name) })
-	if len(got.DNSNames) == 0 || missing || !slices.Equal(got.URIs, []string{cluster.DefaultNodeURI}) {
-		t.Errorf("cert-manager is asked for %+v, want names of the other certificate, %v, and %s", got, pair.Leaf.DNSNames, cluster.DefaultNodeURI)
 	}
 }
 

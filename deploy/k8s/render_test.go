@@ -44,8 +44,26 @@ type manifests struct {
 	budgets      []*policyv1.PodDisruptionBudget
 	policies     []*networkingv1.NetworkPolicy
 	claims       []*corev1.PersistentVolumeClaim
-	configMaps   []*corev1.ConfigMap
 	namespaces   []*corev1.Namespace
+	customs      []*custom
+}
+
+// custom has the fields that the tests read in resources of cert-manager and the Prometheus operator.
+type custom struct {
+	Kind     string
+	Metadata metav1.ObjectMeta
+	Spec     struct {
+		SecretName, CommonName string
+		DNSNames, URIs         []string
+		IssuerRef              struct{ Kind, Name string }
+		CA                     struct{ SecretName string }
+
+		Selector            metav1.LabelSelector
+		PodMetricsEndpoints []struct {
+			TLSConfig struct{ KeySecret struct{ Name string } }
+		}
+		Groups any
+	}
 }
 
 // rendered renders every kustomization once: kustomize has state of its own and does not do two at
@@ -107,6 +125,9 @@ func (m *manifests) decodeOne(document []byte) error {
 	if err := json.UnmarshalCaseSensitivePreserveInts(text, &meta); err != nil {
 		return err
 	}
+	if meta.APIVersion == "cert-manager.io/v1" || meta.APIVersion == "monitoring.coreos.com/v1" {
+		return yaml.Unmarshal(document, appended(&m.customs))
+	}
 	into := m.add(meta.APIVersion + " " + meta.Kind)
 	if into == nil {
 		return fmt.Errorf("%s %s %s: this test does not know the kind", meta.APIVersion, meta.Kind, meta.Name)
@@ -128,8 +149,6 @@ func (m *manifests) add(kind string) any {
 		return appended(&m.services)
 	case "v1 PersistentVolumeClaim":
 		return appended(&m.claims)
-	case "v1 ConfigMap":
-		return appended(&m.configMaps)
 	case "v1 Namespace":
 		return appended(&m.namespaces)
 	case "apps/v1 StatefulSet":

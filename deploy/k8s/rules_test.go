@@ -163,7 +163,7 @@ func checkPods(p *problems, w workload) {
 	p.require(!spec.HostNetwork && !spec.HostPID && !spec.HostIPC, "%s shares namespaces of its machine", w)
 	p.require(len(spec.Containers) == 1 && len(spec.InitContainers) == 0, "%s: want one container", w)
 	for _, v := range spec.Volumes {
-		p.require(v.Secret != nil || v.ConfigMap != nil || v.EmptyDir != nil, "%s: volume %s is of a kind that was not thought of", w, v.Name)
+		p.require(v.Secret != nil || v.DownwardAPI != nil || v.EmptyDir != nil, "%s: volume %s is of a kind that was not thought of", w, v.Name)
 	}
 	for _, c := range spec.TopologySpreadConstraints {
 		p.require(selects(c.LabelSelector, w.template.Labels), "%s: the spread over %s does not select its own pods", w, c.TopologyKey)

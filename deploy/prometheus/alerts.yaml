@@ -10,7 +10,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Prometheus scrapes no node, so the other alerts cannot fire"
-          description: All nodes are gone from service discovery, or their job label is not pyro-cluster. On Kubernetes, use the PodMonitor of docs/kubernetes.md.
+          description: All nodes are gone from service discovery, or their job label is not pyro-cluster. On Kubernetes, use the PodMonitor of docs/kubernetes-operations.md.
 
       - alert: PyroClusterDown
         # Or, for an hour, a named cluster has gone from service discovery, as when its pods cannot be scheduled.

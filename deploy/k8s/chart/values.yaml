@@ -1,4 +1,10 @@
-# How many nodes: 1 to try things, 3 to survive the loss of one, 5 for two. docs/kubernetes.md says how
+# These defaults are for trying things out. values-production.yaml has those for real work.
+
+# Names the objects in place of the release's name (RELEASE below). Set it if this chart is a dependency of another.
+# Never change it later: nodes with another name get new, empty volumes.
+fullnameOverride: ""
+
+# How many nodes: 1 to try things, 3 to survive the loss of one, 5 for two. docs/kubernetes-operations.md says how
 # to have fewer nodes than before: pods that end do not leave the cluster.
 replicas: 3
 
@@ -46,6 +52,18 @@ clientTLS:
   secret: "" # with tls.crt, tls.key and ca.crt; RELEASE-client-tls if it is empty
   verifyClients: false # mTLS: clients need a certificate that ca.crt has signed
   toServers: false # the nodes also connect to object servers by TLS; Python servers need this
+  adminSecret: "" # with the tls.crt and tls.key of commands under "kubectl exec"; else they use the node's
+
+# Lets cert-manager issue and renew the certificates for tls and clientTLS, unless you have Secrets for them.
+# Commands under "kubectl exec" then act as "admin", and the PodMonitor as "prometheus".
+certManager:
+  enabled: false
+  clients: [] # names of further users; each gets the Secret RELEASE-user-NAME
+  issuerRef: {} # your issuer for clients, in place of a CA of the chart. The Raft port always has its own CA
+  # Offers the clients' CA to all namespaces. Whoever may create a Certificate in any of them can claim any name.
+  clusterIssuer:
+    enabled: false
+    namespace: cert-manager # where cert-manager looks for the Secrets of ClusterIssuers
 
 # An existing Secret whose key has the clients' secrets, one NAME:SECRET per line.
 auth:
@@ -56,8 +74,10 @@ auth:
 # the cluster's whenever a node starts. An empty list leaves the cluster's rules as they are.
 acl:
   rules: []
+  # With a name here, a Job stops each upgrade whose rules are invalid, or do not let this user administer.
+  administrator: ""
 
-# Each node saves backups to a second volume. docs/kubernetes.md says how to enable them in a running cluster.
+# Each node saves backups to a second volume. docs/kubernetes-operations.md says how to enable them in a running cluster.
 backups:
   enabled: false
   every: 1h
@@ -80,6 +100,11 @@ podMonitor:
   # scheme: https
   # tlsConfig: {serverName: broker, ca: {secret: {name: broker-client-tls, key: ca.crt}}}
 
+# The alerts of deploy/prometheus, for the Prometheus operator.
+prometheusRule:
+  enabled: false
+  labels: {}
+
 # Leaves out the ids of the pods' user and groups, for a platform that assigns its own, such as OpenShift.
 platformAssignsUser: false
 
@@ -91,6 +116,8 @@ extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []
 podAnnotations: {}
+podLabels: {}
+serviceAccountName: ""
 affinity: {}
 nodeSelector: {}
 priorityClassName: ""

@@ -1,4 +1,4 @@
-// Mkchart packs deploy/k8s/chart with a version, as "helm package" does, but needs only Go.
+// Mkchart packs the charts in deploy/k8s with a version, as "helm package" does, but needs only Go.
 // "make chart" runs it.
 package main
 
@@ -20,34 +20,44 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/release/version"
 )
 
-func main() {
-	dir := flag.String("o", "bin", "`directory` for the chart")
-	text := flag.String("version", "devel", "as git describe prints it")
-	flag.Parse()
-	path, err := run(*dir, *text)
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "mkchart:", err)
-		os.Exit(1)
-	}
-	fmt.Println(path)
+// chart is a folder, and the name in its Chart.yaml.
+type chart struct{ folder, name string }
+
+var charts = []chart{
+	{"deploy/k8s/chart", "pyro-cluster"},
+	{"deploy/k8s/server-chart", "pyro-cluster-server"},
 }
 
-// run writes the chart as an archive, whose path it returns.
-func run(dir, text string) (path string, err error) {
+func main() {
+	dir := flag.String("o", "bin", "`directory` for the charts")
+	text := flag.String("version", "devel", "as git describe prints it")
+	flag.Parse()
+	for _, c := range charts {
+		path, err := c.pack(*dir, *text)
+		if err != nil {
+			fmt.Fprintln(os.Stderr, "mkchart:", err)
+			os.Exit(1)
+		}
+		fmt.Println(path)
+	}
+}
+
+// pack writes the chart as an archive, whose path it returns.
+func (c chart) pack(dir, text string) (path string, err error) {
 	v, err := version.Parse(text)
 	if err != nil {
 		return "", err
 	}
-	files, err := readFiles(os.DirFS("deploy/k8s/chart"))
+	files, err := readFiles(os.DirFS(c.folder))
 	if err != nil {
-		return "", fmt.Errorf("read deploy/k8s/chart: %w", err)
+		return "", fmt.Errorf("read %s: %w", c.folder, err)
 	}
 	files["Chart.yaml"] = withVersions(files["Chart.yaml"], v.Chart(), text)
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return "", err
 	}
-	path = filepath.Join(dir, "pyro-cluster-"+v.Chart()+".tgz") // Helm's naming convention
-	return path, os.WriteFile(path, archive(files), 0o644)
+	path = filepath.Join(dir, c.name+"-"+v.Chart()+".tgz") // Helm's naming convention
+	return path, os.WriteFile(path, archive(c.name, files), 0o644)
 }
 
 // The lines of Chart.yaml that have the versions.
@@ -63,13 +73,13 @@ func withVersions(text, chart, app string) string {
 }
 
 // readFiles returns the contents of all files by their paths.
-func readFiles(chart fs.FS) (map[string]string, error) {
+func readFiles(folder fs.FS) (map[string]string, error) {
 	files := map[string]string{}
-	err := fs.WalkDir(chart, ".", func(path string, d fs.DirEntry, err error) error {
+	err := fs.WalkDir(folder, ".", func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
 			return err
 		}
-		text, err := fs.ReadFile(chart, path)
+		text, err := fs.ReadFile(folder, path)
 		files[path] = string(text)
 		return err
 	})
@@ -77,13 +87,13 @@ func readFiles(chart fs.FS) (map[string]string, error) {
 }
 
 // archive packs the files as Helm does, but without timestamps, so that the result is reproducible.
-func archive(files map[string]string) []byte {
+func archive(name string, files map[string]string) []byte {
 	var b bytes.Buffer
 	zipped := gzip.NewWriter(&b)
 	w := tar.NewWriter(zipped)
 	var errs []error
 	for _, path := range slices.Sorted(maps.Keys(files)) {
-		errs = append(errs, w.WriteHeader(&tar.Header{Name: "pyro-cluster/" + path, Mode: 0o644, Size: int64(len(files[path]))}))
+		errs = append(errs, w.WriteHeader(&tar.Header{Name: name + "/" + path, Mode: 0o644, Size: int64(len(files[path]))}))
 		_, err := w.Write([]byte(files[path]))
 		errs = append(errs, err)
 	}

@@ -170,3 +170,8 @@ class TestDist:
         subprocess.run(["tar", "-xzf", dist / f"pyro-cluster-{VERSION}.tgz"], check=True)
         assert f'\nversion: {VERSION}\nappVersion: "{VERSION}"\n' in Path("pyro-cluster/Chart.yaml").read_text("utf-8")
         assert f"\nimage: {IMAGE}\n" in Path("pyro-cluster/values.yaml").read_text("utf-8")
+
+    def test_server_chart(self, dist: Path) -> None:
+        subprocess.run(["tar", "-xzf", dist / f"pyro-cluster-server-{VERSION}.tgz"], check=True)
+        assert f"\nversion: {VERSION}\n" in Path("pyro-cluster-server/Chart.yaml").read_text("utf-8")
+        assert f"\nsidecar:\n  image: {IMAGE}\n" in Path("pyro-cluster-server/values.yaml").read_text("utf-8")

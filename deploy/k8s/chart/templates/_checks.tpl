@@ -1,20 +1,32 @@
 {{/* Refuses release names that do not work, and values that would be ignored. */}}
 {{- define "pyro-cluster.checks" }}
-{{- $name := .Release.Name }}
+{{- $name := include "pyro-cluster.name" . }}
 {{- if not (regexMatch "^[a-z]([-a-z0-9]*[a-z0-9])?$" $name) }}
-{{- fail "the release names a Service, so it must begin with a letter and have only a-z, 0-9 and -. Give it another name" }}
+{{- fail "the release names a Service, so it must begin with a letter and have only a-z, 0-9 and -. Give it another name, or another fullnameOverride" }}
 {{- else if gt (len $name) 52 }}
-{{- fail "Kubernetes cannot create the pods of a StatefulSet whose name has over 52 characters. Give it another name" }}
+{{- fail "Kubernetes cannot create the pods of a StatefulSet whose name has over 52 characters. Give it another name, or another fullnameOverride" }}
 {{- else if not (kindIs "string" (fromYaml (print "name: " $name)).name) }}
-{{- fail (printf "YAML does not read the release name %s as a string. Give it another name" $name) }}
+{{- fail (printf "YAML does not read the release name %s as a string. Give it another name, or another fullnameOverride" $name) }}
 {{- else if regexMatch "^(pyro|pcluster$|pcluster-)" $name }}
-{{- fail "a Service whose name begins with pyro or pcluster sets variables that break programs in its namespace. Give it another name" }}
+{{- fail "a Service whose name begins with pyro or pcluster sets variables that break programs in its namespace. Give it another name, or another fullnameOverride" }}
 {{- end }}
 {{- with .Values.clientTLS }}
-{{- if and (eq .mode "off") (or .secret .verifyClients .toServers) }}
+{{- if and (eq .mode "off") (or .secret .adminSecret .verifyClients .toServers) }}
 {{- fail "clientTLS has settings, but clientTLS.mode is off. Set it to required or optional" }}
 {{- end }}
 {{- end }}
+{{- if and (hasKey .Values "enabled") (not .Values.enabled) }}
+{{- fail "enabled=false works only in a parent chart, whose Chart.yaml has it as the condition of this dependency" }}
+{{- end }}
+{{- range keys (include "pyro-cluster.labels" . | fromYaml) }}
+{{- if hasKey ($.Values.podLabels | default dict) . }}
+{{- fail (printf "podLabels has %s, by which the chart finds its pods. Remove it" .) }}
+{{- end }}
+{{- end }}
+{{- if and .Values.acl.administrator (not .Values.acl.rules) }}
+{{- fail "acl.administrator has no effect without acl.rules. Set it to \"\"" }}
+{{- end }}
+{{- include "pyro-cluster.certManagerChecks" . }}
 {{- if and (.Values.networkPolicy).from (not (include "pyro-cluster.hasNetworkPolicy" .)) }}
 {{- fail "networkPolicy.from has no effect while networkPolicy.enabled is false. Remove one of them" }}
 {{- end }}
@@ -23,5 +35,19 @@
 {{- end }}
 {{- if and .Values.restore.claim (not .Values.restore.from) .Release.IsInstall }}
 {{- fail "restore.claim needs restore.from, such as /backups" }}
+{{- end }}
+{{- end }}
+
+{{- define "pyro-cluster.certManagerChecks" }}
+{{- $secrets := include "pyro-cluster.secrets" . | fromYaml }}
+{{- with .Values.certManager }}
+{{- $isShared := (.clusterIssuer).enabled }}
+{{- if and (not .enabled) (or .issuerRef .clients $isShared) }}
+{{- fail "certManager has settings, but certManager.enabled is false" }}
+{{- else if and .issuerRef $isShared }}
+{{- fail "certManager.clusterIssuer shares the chart's own CA, which certManager.issuerRef replaces. Remove one of them" }}
+{{- else if and (or .clients $isShared) (not $secrets.issuesUsers) }}
+{{- fail (printf "the nodes trust the CA in your Secret %s, so the chart cannot issue certificates to clients. Set certManager.issuerRef to an issuer of that CA" $secrets.serving.secret) }}
+{{- end }}
 {{- end }}
 {{- end }}

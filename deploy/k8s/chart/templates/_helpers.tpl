@@ -1,6 +1,11 @@
+{{/* The name of the StatefulSet and of the clients' Service. The names of all other objects begin with it. */}}
+{{- define "pyro-cluster.name" }}
+{{- .Values.fullnameOverride | default .Release.Name }}
+{{- end }}
+
 {{/* The label that selects the pods of a release. Kubernetes refuses an upgrade that changes it. */}}
 {{- define "pyro-cluster.selectorLabels" -}}
-app.kubernetes.io/name: {{ .Release.Name }}
+app.kubernetes.io/name: {{ include "pyro-cluster.name" . }}
 {{- end }}
 
 {{- define "pyro-cluster.labels" -}}
@@ -10,7 +15,7 @@ app.kubernetes.io/part-of: pyro-cluster
 
 {{/* The Raft addresses of all nodes, separated by commas. */}}
 {{- define "pyro-cluster.peers" }}
-{{- $name := .Release.Name }}
+{{- $name := include "pyro-cluster.name" . }}
 {{- $peers := list }}
 {{- range $i := until (int .Values.replicas) }}
 {{- $peers = append $peers (printf "%s-%d.%s-nodes.$(POD_NAMESPACE).svc:9092" $name $i $name) }}

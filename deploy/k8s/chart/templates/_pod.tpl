@@ -2,18 +2,52 @@
 
 {{- define "pyro-cluster.annotations" }}
 {{- $all := dict "prometheus.io/scrape" "true" "prometheus.io/port" "9093" "prometheus.io/path" "/metrics" }}
-{{- with .Values.acl.rules }}
-{{- /* Nodes read the rules when they start, so new rules must restart them. */}}
-{{- $_ := set $all "checksum/acl" (toYaml . | sha256sum) }}
+{{- if .Values.acl.rules }}
+{{- $_ := set $all "pyro-cluster/acl" (include "pyro-cluster.rules" .) }}
 {{- end }}
 {{- mergeOverwrite $all .Values.podAnnotations | toYaml }}
 {{- end }}
 
+{{- define "pyro-cluster.rules" }}
+{{- pick .Values.acl "rules" | toYaml }}
+{{- end }}
+
+{{/*
+Each pod has the rules in an annotation, so new rules replace the pods one at a time. From a ConfigMap,
+a typo would reach all pods at once, and stop each node that restarts.
+*/}}
+{{- define "pyro-cluster.rulesVolume" }}
+- name: acl
+  downwardAPI:
+    items:
+    - path: rules.yaml
+      fieldRef: {fieldPath: "metadata.annotations['pyro-cluster/acl']"}
+{{- end }}
+
+{{- define "pyro-cluster.podSecurity" }}
+runAsNonRoot: true
+{{- if not .Values.platformAssignsUser }}
+runAsUser: 65532
+runAsGroup: 65532
+fsGroup: 65532 # may write to the volume
+fsGroupChangePolicy: OnRootMismatch
+{{- end }}
+seccompProfile: {type: RuntimeDefault}
+{{- end }}
+
+{{/* The fields that a pod takes from the values as they are. Its argument is the values. */}}
 {{- define "pyro-cluster.placement" }}
-{{- range $key, $value := pick .Values "imagePullSecrets" "nodeSelector" "affinity" "tolerations" "priorityClassName" }}
+{{- range $key, $value := pick . "serviceAccountName" "imagePullSecrets" "nodeSelector" "affinity" "tolerations" "priorityClassName" }}
 {{- with $value }}
 {{ dict $key . | toYaml }}
 {{- end }}
+{{- end }}
+{{- end }}
+
+{{/* The Secret with the certificate of commands in the pods. Empty if they use the node's, or none. */}}
+{{- define "pyro-cluster.adminSecret" }}
+{{- if ne .Values.clientTLS.mode "off" }}
+{{- (include "pyro-cluster.secrets" . | fromYaml).admin }}
 {{- end }}
 {{- end }}
 
@@ -32,6 +66,10 @@
 {{- with .Values.clientTLS }}
 {{- if eq .mode "optional" }}
 - --tls=optional
+{{- end }}
+{{- if include "pyro-cluster.adminSecret" $ }}
+- --tls-cert=/client-tls/tls.crt # the variables have the administrator's certificate
+- --tls-key=/client-tls/tls.key
 {{- end }}
 {{- if .verifyClients }}
 - --tls-client-ca=/client-tls/ca.crt
@@ -58,8 +96,9 @@
 {{/* Credentials are variables rather than flags, so that commands run with "kubectl exec" have them too. */}}
 {{- define "pyro-cluster.env" }}
 {{- if ne .Values.clientTLS.mode "off" }}
-- {name: PCLUSTER_TLS_CERT, value: /client-tls/tls.crt}
-- {name: PCLUSTER_TLS_KEY, value: /client-tls/tls.key}
+{{- $folder := empty (include "pyro-cluster.adminSecret" .) | ternary "/client-tls" "/admin-tls" }}
+- {name: PCLUSTER_TLS_CERT, value: {{ $folder }}/tls.crt}
+- {name: PCLUSTER_TLS_KEY, value: {{ $folder }}/tls.key}
 - {name: PCLUSTER_TLS_CA, value: /client-tls/ca.crt}
 {{- end }}
 {{- if .Values.auth.secret }}
@@ -87,6 +126,9 @@
 {{- if ne .Values.clientTLS.mode "off" }}
 - {name: client-tls, mountPath: /client-tls, readOnly: true}
 {{- end }}
+{{- if include "pyro-cluster.adminSecret" . }}
+- {name: admin-tls, mountPath: /admin-tls, readOnly: true}
+{{- end }}
 {{- if .Values.auth.secret }}
 - {name: auth, mountPath: /auth, readOnly: true}
 {{- end }}
@@ -103,21 +145,25 @@
 
 {{/* Mode 0440 lets only the pod's group read a Secret. */}}
 {{- define "pyro-cluster.volumes" }}
+{{- $secrets := include "pyro-cluster.secrets" . | fromYaml }}
 {{- if ne .Values.tls.mode "off" }}
 - name: tls
-  secret: {secretName: {{ .Values.tls.secret | default (print .Release.Name "-node-tls") | quote }}, defaultMode: 0440}
+  secret: {secretName: {{ quote $secrets.raft.secret }}, defaultMode: 0440}
 {{- end }}
 {{- if ne .Values.clientTLS.mode "off" }}
 - name: client-tls
-  secret: {secretName: {{ .Values.clientTLS.secret | default (print .Release.Name "-client-tls") | quote }}, defaultMode: 0440}
+  secret: {secretName: {{ quote $secrets.serving.secret }}, defaultMode: 0440}
+{{- end }}
+{{- with include "pyro-cluster.adminSecret" . }}
+- name: admin-tls
+  secret: {secretName: {{ quote . }}, defaultMode: 0440}
 {{- end }}
 {{- with .Values.auth.secret }}
 - name: auth
   secret: {secretName: {{ quote . }}, defaultMode: 0440, items: [{key: {{ quote $.Values.auth.key }}, path: secrets}]}
 {{- end }}
 {{- if .Values.acl.rules }}
-- name: acl
-  configMap: {name: {{ .Release.Name }}-acl}
+{{- include "pyro-cluster.rulesVolume" . }}
 {{- end }}
 {{- with .Values.extraVolumes }}
 {{ toYaml . }}

@@ -1,8 +1,9 @@
+{{- $name := include "pyro-cluster.name" . -}}
 # Drains take one node at a time, and only while the others are ready: three nodes can do without one.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ $name }}
   labels:
     {{- include "pyro-cluster.labels" . | nindent 4 }}
 spec:

@@ -1,10 +1,11 @@
+{{- $name := include "pyro-cluster.name" . -}}
 {{- if include "pyro-cluster.hasNetworkPolicy" . }}
 # Only nodes may connect to the port between nodes. Clients and Prometheus may connect from everywhere,
 # unless networkPolicy.from names them. This works only if the cluster's network enforces policies.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ $name }}
   labels:
     {{- include "pyro-cluster.labels" . | nindent 4 }}
 spec:

@@ -1,10 +1,11 @@
+{{- $name := include "pyro-cluster.name" . -}}
 {{- if .Values.podMonitor.enabled }}
 # For the Prometheus operator.
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
-  name: {{ .Release.Name }}
-  labels: {{ merge (dict "app.kubernetes.io/name" .Release.Name) .Values.podMonitor.labels | toJson }}
+  name: {{ $name }}
+  labels: {{ merge (dict "app.kubernetes.io/name" $name) .Values.podMonitor.labels | toJson }}
 spec:
   # The alerts select job="pyro-cluster", the value of this pod label. The default job is NAMESPACE/NAME.
   jobLabel: app.kubernetes.io/part-of
@@ -15,7 +16,19 @@ spec:
   - port: http
     path: /metrics
     interval: 15s
-    {{- with pick .Values.podMonitor "authorization" "scheme" "tlsConfig" }}
+    {{- $access := pick .Values.podMonitor "authorization" "scheme" "tlsConfig" }}
+    {{- $hasCertificate := and (ne .Values.clientTLS.mode "off") (include "pyro-cluster.secrets" . | fromYaml).issuesUsers }}
+    {{- if and $hasCertificate (not $access.scheme) }}
+    scheme: https
+    {{- end }}
+    {{- if and $hasCertificate (not $access.tlsConfig) }}
+    tlsConfig:
+      serverName: {{ $name }}.{{ .Release.Namespace }}.svc
+      ca: {secret: {name: {{ $name }}-user-prometheus, key: ca.crt}}
+      cert: {secret: {name: {{ $name }}-user-prometheus, key: tls.crt}}
+      keySecret: {name: {{ $name }}-user-prometheus, key: tls.key}
+    {{- end }}
+    {{- with $access }}
     {{- toYaml . | nindent 4 }}
     {{- end }}
     relabelings: # the alerts tell clusters apart by this label and the namespace

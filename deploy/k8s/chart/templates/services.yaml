@@ -1,3 +1,4 @@
+{{- $name := include "pyro-cluster.name" . -}}
 # The name of a Service must not begin with "pyro". Kubernetes sets environment variables for each
 # Service in every pod of the namespace, such as PYRO_CLUSTER_SERVICE_HOST for a Service named
 # pyro-cluster. Stock Pyro5 and Pyro4 cannot be imported if there is a PYRO_ variable that they do not know.
@@ -7,7 +8,7 @@
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ $name }}
   labels:
     {{- include "pyro-cluster.labels" . | nindent 4 }}
 spec:
@@ -20,7 +21,7 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}-nodes
+  name: {{ $name }}-nodes
   labels:
     {{- include "pyro-cluster.labels" . | nindent 4 }}
 spec:
@@ -38,7 +39,7 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}-peers
+  name: {{ $name }}-peers
   labels:
     {{- include "pyro-cluster.labels" . | nindent 4 }}
 spec:

@@ -1,13 +1,14 @@
+{{- $name := include "pyro-cluster.name" . -}}
 {{- /* Some values have a default here too, for "helm upgrade --reuse-values" from a chart that lacked them. */}}
 {{- include "pyro-cluster.checks" . }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ $name }}
   labels:
     {{- include "pyro-cluster.labels" . | nindent 4 }}
 spec:
-  serviceName: {{ .Release.Name }}-nodes
+  serviceName: {{ $name }}-nodes
   replicas: {{ .Values.replicas }}
   # Start all nodes at once. A node is ready when it has a leader, which takes a majority, so the first
   # node would never be ready on its own.
@@ -24,6 +25,9 @@ spec:
     metadata:
       labels:
         {{- include "pyro-cluster.labels" . | nindent 8 }}
+        {{- with .Values.podLabels }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
       annotations:
         {{- include "pyro-cluster.annotations" . | nindent 8 }}
     spec:
@@ -54,14 +58,7 @@ spec:
       # The rest is for closing files on a busy machine.
       terminationGracePeriodSeconds: {{ add (.Values.quorumWaitSeconds | default 600) 35 }}
       securityContext:
-        runAsNonRoot: true
-        {{- if not .Values.platformAssignsUser }}
-        runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532 # may write to the volume
-        fsGroupChangePolicy: OnRootMismatch
-        {{- end }}
-        seccompProfile: {type: RuntimeDefault}
+        {{- include "pyro-cluster.podSecurity" . | indent 8 }}
       containers:
       - name: node
         image: {{ .Values.image | quote }}
@@ -74,7 +71,7 @@ spec:
         - --udp-port=0 # broadcasts do not cross the network of pods
         # To clients and to the other nodes, by a name that means the same in every namespace.  An IP would not do: a pod that comes back has
         # another one.
-        - --advertise=$(POD_NAME).{{ .Release.Name }}-nodes.$(POD_NAMESPACE).svc
+        - --advertise=$(POD_NAME).{{ $name }}-nodes.$(POD_NAMESPACE).svc
         # Both count only for a node without data.
         - --expect={{ .Values.replicas }}
         {{- if gt (int .Values.replicas) 1 }}
@@ -97,7 +94,7 @@ spec:
         - name: PCLUSTER_QUORUM_WAIT
           value: {{ int (.Values.quorumWaitSeconds | default 600) }}s
         - name: PCLUSTER_PEER_SERVICE
-          value: {{ .Release.Name }}-peers.$(POD_NAMESPACE).svc:9092
+          value: {{ $name }}-peers.$(POD_NAMESPACE).svc:9092
         # These are 1/32 and 1/8 of the container's memory limit. Raise them with it.
         - name: PCLUSTER_MAX_MESSAGE_SIZE
           value: {{ .Values.maxMessageSize | default "16MiB" | quote }}
@@ -144,7 +141,7 @@ spec:
       {{- with include "pyro-cluster.volumes" . }}
       volumes: {{- indent 6 . }}
       {{- end }}
-      {{- include "pyro-cluster.placement" . | indent 6 }}
+      {{- include "pyro-cluster.placement" .Values | indent 6 }}
   volumeClaimTemplates:
   - metadata:
       name: data

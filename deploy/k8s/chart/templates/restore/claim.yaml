@@ -1,3 +1,4 @@
+{{- $name := include "pyro-cluster.name" . -}}
 {{- if .Values.restore.from }}
 # The StatefulSet finds this claim by its name.
 apiVersion: v1
@@ -10,7 +11,7 @@ metadata:
     # Argo CD runs install hooks at every sync, and would delete this claim when the Job refuses a volume in use.
     argocd.argoproj.io/hook: Skip
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
-  name: data-{{ .Release.Name }}-0
+  name: data-{{ $name }}-0
   labels:
     {{- include "pyro-cluster.labels" . | nindent 4 }}
 spec:

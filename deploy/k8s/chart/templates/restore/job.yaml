@@ -1,3 +1,4 @@
+{{- $name := include "pyro-cluster.name" . -}}
 {{- if .Values.restore.from }}
 apiVersion: batch/v1
 kind: Job
@@ -5,24 +6,21 @@ metadata:
   annotations:
     helm.sh/hook: pre-install
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
-  name: {{ .Release.Name }}-restore
+  name: {{ $name }}-restore
 spec:
   backoffLimit: 0 # a second attempt would fail for the same reason
   template:
+    {{- with .Values.podLabels }}
+    metadata:
+      labels: {{ toJson . }}
+    {{- end }}
     spec:
       restartPolicy: Never
       enableServiceLinks: false
       automountServiceAccountToken: false
       securityContext:
-        runAsNonRoot: true
-        {{- if not .Values.platformAssignsUser }}
-        runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
-        fsGroupChangePolicy: OnRootMismatch
-        {{- end }}
-        seccompProfile: {type: RuntimeDefault}
-      {{- include "pyro-cluster.placement" . | indent 6 }}
+        {{- include "pyro-cluster.podSecurity" . | indent 8 }}
+      {{- include "pyro-cluster.placement" .Values | indent 6 }}
       containers:
       - name: restore
         image: {{ .Values.image | quote }}
@@ -43,8 +41,8 @@ spec:
       volumes:
       - name: data
         persistentVolumeClaim:
-          claimName: data-{{ .Release.Name }}-0
+          claimName: data-{{ $name }}-0
       - name: backups
         persistentVolumeClaim:
-          claimName: {{ .Values.restore.claim | default (printf "backups-%s-0" .Release.Name) | quote }}
+          claimName: {{ .Values.restore.claim | default (printf "backups-%s-0" $name) | quote }}
 {{- end }}

@@ -1,0 +1,146 @@
+//go:build helm
+
+package k8s
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
+	"github.com/pyro-cluster/pyro-cluster/internal/sys/serveenv"
+)
+
+const serverChart = "./server-chart"
+
+func installServers(t *testing.T, flags ...string) *manifests {
+	t.Helper()
+	return install(t, serverChart, "bank", append(flags, "--set=image=bank:1")...)
+}
+
+func (m *manifests) serverPod() *corev1.PodSpec { return &m.deployments[0].Spec.Template.Spec }
+
+func TestChartOfServers(t *testing.T) {
+	t.Parallel()
+	if out, err := helm(t, "lint", "--strict", serverChart, "--set=image=bank:1"); err != nil {
+		t.Errorf("lint: %v\n%s", err, out)
+	}
+	m := installServers(t, "--set=httpPort=8001,tls.secret=own,tls.clientCert=optional,auth.secret=word,podMonitor.enabled=true,networkPolicy.enabled=true")
+	d, p := m.deployments[0], &problems{}
+	w := workload{"Deployment", d.Name, d.Spec.Selector, &d.Spec.Template}
+	checkPods(p, w)
+	given := settings(w.container())
+	for _, name := range serveenv.Names() {
+		p.require(given[name] != "", "%s is not set", name)
+	}
+	probed := containerPort(w.container(), w.container().ReadinessProbe.HTTPGet.Port)
+	p.require(probed == 8001 && given[serveenv.HTTPPort] == "8001", "the probes ask port %d", probed)
+	p.require(given[serveenv.ACL] == "true", "the server does not enforce the ACL")
+	p.require(secretOf(m.serverPod(), "PCLUSTER_TLS_KEY") == "own" && secretOf(m.serverPod(), "PCLUSTER_SECRET_FILE") == "word", "a Secret is not mounted")
+	p.require(d.Spec.Strategy.RollingUpdate.MaxUnavailable.IntValue() == 0, "an update stops a pod before it has a new one")
+	p.require(selects(m.budgets[0].Spec.Selector, w.template.Labels), "the budget does not select the pods")
+	p.require(selects(&m.first("PodMonitor").Spec.Selector, w.template.Labels), "the PodMonitor does not select the pods")
+	nodes := install(t, chart, "broker").statefulSets[0].Spec.Template.Labels
+	p.require(selects(m.policies[0].Spec.Ingress[0].From[0].PodSelector, nodes), "the policy shuts the nodes out")
+	for _, problem := range *p {
+		t.Error(problem)
+	}
+}
+
+func TestChartOfWorkers(t *testing.T) {
+	t.Parallel()
+	m := installServers(t, "--set=mode=worker")
+	c := m.serverPod().Containers[0]
+	if c.StartupProbe != nil || c.ReadinessProbe != nil || c.LivenessProbe != nil {
+		t.Errorf("got %+v, want no probes, which a worker cannot answer", c)
+	}
+	if m.deployments[0].Spec.MinReadySeconds == 0 {
+		t.Error("an update would replace all workers with ones that crash")
+	}
+}
+
+func TestChartOfStockServers(t *testing.T) {
+	t.Parallel()
+	pod := installServers(t, "--values=e2e/charts/stock.yaml", "--set=terminationGracePeriodSeconds=120").serverPod()
+	server, sidecar := &pod.Containers[0], &pod.Containers[1]
+	if err := accepted(t, e2e.Program(t), arguments(sidecar)); err != nil {
+		t.Error(err)
+	}
+	drain, sleep := flags(sidecar)["drain-timeout"], server.Lifecycle.PreStop.Sleep.Seconds
+	if drain != "100s" || sleep != 110 {
+		t.Errorf("the sidecar drains for %s, and the server stops after %d s: want 100 and 110 of the 120", drain, sleep)
+	}
+	if server.ReadinessProbe != nil || sidecar.ReadinessProbe == nil {
+		t.Error("the probes do not ask the sidecar alone")
+	}
+}
+
+func TestChartOfServersTakesUsualValues(t *testing.T) {
+	t.Parallel()
+	m := installServers(t, "--set=command={python,app.py},env[0].name=PCLUSTER_NS,env[0].value=other:1,resources.limits.memory=2Gi",
+		"--set=podLabels.team=shop,serviceAccountName=robot,replicas=null,livenessProbe.tcpSocket.port=7000")
+	pod, p := m.serverPod(), &problems{}
+	c := &pod.Containers[0]
+	nodes := slices.DeleteFunc(slices.Clone(c.Env), func(v corev1.EnvVar) bool { return v.Name != "PCLUSTER_NS" })
+	p.require(len(nodes) == 1 && nodes[0].Value == "other:1", "env")
+	p.require(slices.Equal(c.Command, []string{"python", "app.py"}), "command")
+	p.require(c.Resources.Limits.Memory().String() == "2Gi", "resources")
+	p.require(m.deployments[0].Spec.Template.Labels["team"] == "shop", "podLabels")
+	p.require(pod.ServiceAccountName == "robot" && pod.AutomountServiceAccountToken == nil, "serviceAccountName")
+	p.require(m.deployments[0].Spec.Replicas == nil, "replicas")
+	p.require(c.LivenessProbe.TCPSocket != nil && c.LivenessProbe.HTTPGet == nil, "livenessProbe")
+	if len(*p) > 0 {
+		t.Errorf("the values %v are missing in\n%+v", *p, m.deployments[0])
+	}
+}
+
+func TestChartOfServersRefuses(t *testing.T) {
+	t.Parallel()
+	checkRefusals(t, serverChart, "image=bank:1", map[string]string{
+		"image=":                     "image is missing",
+		"replica=3":                  "'replica' not allowed",
+		"fullnameOverride=broker":    "the name of the nodes",
+		"mode=stock":                 "needs sidecar.object",
+		"sidecar.port=7000":          "only mode=stock",
+		"certManager.commonName=ann": "certManager.enabled is false",
+		"tls.clientCert=optional":    "there is no certificate",
+
+		"podMonitor.enabled=true,httpPort=0":                             "serves /metrics",
+		"certManager.enabled=true,tls.secret=own":                        "exclude each other",
+		"tls.secret=own,tls.clientCert=optional,server.enforceACL=false": "keep strangers out",
+	})
+}
+
+// TestChartsAsDependencies puts both charts below a new one, as docs/kubernetes.md does.
+func TestChartsAsDependencies(t *testing.T) {
+	t.Parallel()
+	parent := filepath.Join(t.TempDir(), "shop")
+	if out, err := helm(t, "create", parent); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	for _, folder := range []string{chart, serverChart} {
+		if err := os.CopyFS(filepath.Join(parent, "charts", folder), os.DirFS(folder)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	m := install(t, parent, "shop", "--skip-tests", "--set=serviceAccount.create=false",
+		`--set-json=pyro-cluster={"enabled": true, "fullnameOverride": "broker", "podLabels": {"team": "shop"}, "serviceAccountName": "robot"}`,
+		`--set-json=pyro-cluster-server={"enabled": true, "fullnameOverride": "bank", "image": "bank:1"}`)
+	p := &problems{}
+	for _, s := range m.services {
+		checkService(p, m, s)
+	}
+	p.require(m.statefulSets[0].Spec.Template.Labels["team"] == "shop" && m.pod().ServiceAccountName == "robot", "the nodes lack values")
+	for _, problem := range *p {
+		t.Error(problem)
+	}
+
+	out, err := helm(t, "template", "umbrella", chart, production, "--set=fullnameOverride=broker,restore.from=/backups")
+	if err != nil || strings.Contains(out, "umbrella") {
+		t.Errorf("got %v, and the release's name in\n%s", err, out)
+	}
+}

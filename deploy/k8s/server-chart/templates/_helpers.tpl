@@ -1,0 +1,71 @@
+{{- define "pyro-cluster-server.name" }}
+{{- .Values.fullnameOverride | default .Release.Name }}
+{{- end }}
+
+{{/* These labels select the pods. Kubernetes refuses an upgrade that changes them. */}}
+{{- define "pyro-cluster-server.labels" -}}
+app.kubernetes.io/name: {{ include "pyro-cluster-server.name" . | quote }}
+app.kubernetes.io/component: pyro-cluster-server
+{{- end }}
+
+{{- define "pyro-cluster-server.metadata" -}}
+metadata:
+  name: {{ include "pyro-cluster-server.name" . | quote }}
+  labels:
+    {{- include "pyro-cluster-server.labels" . | nindent 4 }}
+{{- end }}
+
+{{- define "pyro-cluster-server.selector" }}
+{{- dict "matchLabels" (include "pyro-cluster-server.labels" . | fromYaml) | toJson }}
+{{- end }}
+
+{{- define "pyro-cluster-server.brokerNamespace" }}
+{{- .Values.broker.namespace | default .Release.Namespace }}
+{{- end }}
+
+{{/* The host of the Service that leads to the ready nodes. */}}
+{{- define "pyro-cluster-server.brokerService" }}
+{{- printf "%s.%s.svc" .Values.broker.name (include "pyro-cluster-server.brokerNamespace" .) }}
+{{- end }}
+
+{{/* The addresses of all nodes, and of their Service, which works even while DNS has those of deleted pods. */}}
+{{- define "pyro-cluster-server.nodes" }}
+{{- $broker := .Values.broker.name }}
+{{- $namespace := include "pyro-cluster-server.brokerNamespace" . }}
+{{- range $i := until (int .Values.broker.replicas) }}
+{{- printf "%s-%d.%s-nodes.%s.svc:9090," $broker $i $broker $namespace }}
+{{- end }}
+{{- include "pyro-cluster-server.brokerService" . }}:9090
+{{- end }}
+
+{{/* The Secret with the certificate. Empty without TLS. */}}
+{{- define "pyro-cluster-server.tlsSecret" }}
+{{- if .Values.certManager.enabled }}
+{{- include "pyro-cluster-server.name" . }}-cert
+{{- else }}
+{{- .Values.tls.secret }}
+{{- end }}
+{{- end }}
+
+{{- define "pyro-cluster-server.podDomain" }}
+{{- .Values.tls.podDomain | default (print .Release.Namespace ".pod.cluster.local") }}
+{{- end }}
+
+{{/* pc.serve gives its calls 20 s, and needs some more to leave and to exit. Jobs take longer than calls. */}}
+{{- define "pyro-cluster-server.graceSeconds" }}
+{{- .Values.terminationGracePeriodSeconds | default (eq .Values.mode "worker" | ternary 620 40) | int }}
+{{- end }}
+
+{{/* Not empty if a server or its sidecar answers /livez and /readyz. */}}
+{{- define "pyro-cluster-server.hasProbes" }}
+{{- if and .Values.httpPort (ne .Values.mode "worker") }}true{{ end }}
+{{- end }}
+
+{{/* The entries of a map that are not empty, as YAML. */}}
+{{- define "pyro-cluster-server.given" }}
+{{- range $key, $value := . }}
+{{- with $value }}
+{{ dict $key . | toYaml }}
+{{- end }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,115 @@
+# The image with your program. It is the only value that you must set.
+image: ""
+imagePullPolicy: IfNotPresent
+imagePullSecrets: [] # such as [{name: registry}]
+
+# What the program is:
+#   server   a member of a group or of a replicated object, as with pc.serve
+#   stock    an unmodified Pyro server, for which a sidecar joins
+#   worker   a program that nobody calls, as with pc.work
+mode: server
+
+# A replicated object can have 15, since an update needs one spare member. null leaves the number to an autoscaler.
+replicas: 3
+
+# Names the objects in place of the release's name. Set it if this chart is a dependency of another.
+fullnameOverride: ""
+
+# The release of the nodes' chart.
+broker:
+  name: broker
+  namespace: "" # that of this release if it is empty
+  replicas: 3
+
+# Lets cert-manager issue and renew the program's certificate.
+certManager:
+  enabled: false
+  commonName: "" # who the program is in the ACL; the release's name if it is empty
+  issuerRef: {} # the issuer of the nodes' chart if it is empty
+  duration: "" # such as 8760h; cert-manager's default is 90 days
+
+tls:
+  secret: "" # an existing Secret with tls.crt, tls.key and ca.crt, in place of certManager
+  clientCert: required # "optional" also admits callers that have a secret, but no certificate
+  # A certificate cannot list the addresses of future pods. So the pod 10.1.2.3 advertises 10-1-2-3.DOMAIN,
+  # and the certificate is for *.DOMAIN.
+  podDomain: "" # NAMESPACE.pod.cluster.local if it is empty
+
+# An existing Secret whose key has the program's NAME:SECRET, for nodes that require one.
+auth:
+  secret: ""
+  key: secret
+
+# For the mode "server".
+server:
+  enforceACL: true # direct calls bypass the nodes, so a server must check them itself
+
+# For the mode "stock".
+sidecar:
+  image: localhost/pyro-cluster:devel # that of the nodes
+  name: "" # of the group or replicated object; the release's name if it is empty
+  object: "" # the server's object id
+  port: 0 # at which the server listens on $(POD_IP)
+  state: [] # such as [get_state, set_state] for a replicated object; empty for a group
+  args: [] # more flags of "pyro-cluster sidecar"
+  resources:
+    requests: {cpu: 10m, memory: 32Mi}
+    limits: {memory: 256Mi}
+
+# The port of the probes and metrics of a server, or of a sidecar's probes. 0 is for a server that answers none.
+httpPort: 8080
+
+# Allow 20 s more than the longest call or job. If it is not set, it is 40, and 620 for workers.
+# terminationGracePeriodSeconds: 40
+
+# How long a new pod must run before an update stops an old one. If it is not set, it is 0, and 15 without probes.
+# minReadySeconds: 0
+
+podDisruptionBudget:
+  enabled: true
+  maxUnavailable: 1
+
+# Lets only the nodes, and the peers in "from", call the pods. Everybody may still reach httpPort.
+networkPolicy:
+  enabled: false
+  from: [] # as in a NetworkPolicy
+
+# For the Prometheus operator. It scrapes /metrics at httpPort, which a worker must serve by itself.
+podMonitor:
+  enabled: false
+  labels: {} # what your Prometheus selects, such as {release: prometheus}
+
+# As in the program's container. A probe here replaces that of the chart.
+command: []
+args: []
+env: []
+envFrom: []
+volumeMounts: []
+lifecycle: {}
+startupProbe: {}
+readinessProbe: {}
+livenessProbe: {}
+resources:
+  requests: {cpu: 100m, memory: 128Mi}
+  limits: {memory: 512Mi}
+securityContext:
+  allowPrivilegeEscalation: false
+  capabilities: {drop: [ALL]}
+
+# As in a pod.
+podLabels: {}
+podAnnotations: {}
+serviceAccountName: "" # without one, the pods get no token for Kubernetes
+initContainers: []
+volumes: []
+nodeSelector: {}
+affinity: {}
+tolerations: []
+priorityClassName: ""
+topologySpreadConstraints: [] # if it is empty, the pods prefer different machines
+podSecurityContext: # set the three ids to null on a platform that assigns its own, such as OpenShift
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  seccompProfile: {type: RuntimeDefault}
