@@ -328,7 +328,7 @@ test-deb: ## packages that are installed, crashed, upgraded and removed on a sec
 	go test -tags debian -count=1 -timeout 10m ./internal/release/mkpackages
 
 .PHONY: test-helm
-test-helm: ## the Helm chart against the manifests, with Helm, which it installs if it is missing
+test-helm: ## the Helm charts, and the nodes' against the manifests, with Helm, which it installs if it is missing
 	@scripts/helm.sh
 	go vet -tags helm ./deploy/k8s
 	PATH="$$PATH:$(CURDIR)/.cache/helm/bin" go test -tags helm -count=1 -run TestChart ./deploy/k8s
@@ -385,10 +385,22 @@ test-packages: ## jobs of osBrain, gensim, HpBandSter, PyroLab and PyUtilib (Pyo
 	go vet -tags packages ./internal/e2e/packages
 	go test -tags packages -count=1 -timeout 10m -run TestPackages ./internal/e2e/packages
 
+RELEASED_IMAGE ?= localhost/pyro-cluster:released
+
 .PHONY: test-kube
 test-kube: image example-images ## the end-to-end test on the Kubernetes of KUBECONFIG, see CONTRIBUTING.md (STORY='-out story', IMAGE_LOAD=...)
 	@go build -o bin/story ./deploy/k8s/e2e
-	bin/story -archive '$(IMAGE_ARCHIVE)' -image '$(IMAGE)' -bank-archive bin/bank.tar -bank-archive bin/stock-bank.tar $(STORY)
+	@scripts/helm.sh
+	@scripts/released-chart.sh bin/released '$(RELEASED_IMAGE)' '$(ARCH)'
+	PATH="$$PATH:$(CURDIR)/.cache/helm/bin" bin/story -archive '$(IMAGE_ARCHIVE)' -image '$(IMAGE)' -released-image '$(RELEASED_IMAGE)' \
+	  -bank-archive bin/bank.tar -bank-archive bin/readme-bank.tar -bank-archive bin/stock-bank.tar $(STORY)
+
+COMPOSE ?= podman-compose
+
+.PHONY: test-compose
+test-compose: image example-images ## deploy/compose with new volumes (ENGINE=docker COMPOSE='docker compose')
+	$(ENGINE) load -i '$(IMAGE_ARCHIVE)'
+	scripts/test-compose.sh $(COMPOSE)
 
 .PHONY: fuzz
 fuzz: venv ## every fuzz target for a while (FUZZTIME=20s), random values to and from stock Pyro5 (VALUES=5000)
@@ -424,6 +436,10 @@ bench-peers: build venv ## the tables of docs/performance.md, beside grpc-go, gr
 .PHONY: api-update
 api-update: ## record new commands, flags, variables, routes, JSON keys and metrics for "make api"
 	go test -tags api -count=1 -timeout 20m -run TestInventory ./internal/e2e/api -update
+
+.PHONY: chart-alerts
+chart-alerts: ## copy the alerts into the nodes' chart
+	cp deploy/prometheus/alerts.yaml deploy/k8s/chart/files/
 
 .PHONY: pin-release
 pin-release: venv ## make a commit a release: record what it does and stores, and begin the next version (RELEASE=0.7 COMMIT=HEAD)

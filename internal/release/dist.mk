@@ -37,7 +37,7 @@ push: ## push the image for amd64 and arm64 to a registry, made without an engin
 	@SOURCE_DATE_EPOCH=$(COMMITTED) go run ./internal/release/mkimage -push -name '$(IMAGE)' -version '$(VERSION)'
 
 .PHONY: chart
-chart: ## the Helm chart in deploy/k8s/chart, as bin/pyro-cluster-VERSION.tgz
+chart: ## the Helm charts, as bin/pyro-cluster-VERSION.tgz and bin/pyro-cluster-server-VERSION.tgz
 	@go run ./internal/release/mkchart -version '$(VERSION)'
 
 IMAGE_REPOSITORY ?= localhost/pyro-cluster
@@ -45,18 +45,20 @@ IMAGE_REPOSITORY ?= localhost/pyro-cluster
 GIVEN_VERSION = $(if $(filter file,$(origin VERSION)),,$(VERSION))
 
 .PHONY: dist
-dist: venv ## a release in bin/dist/VERSION: wheels, archives, packages, images, chart and checksums (VERSION=1.2.3)
+dist: venv ## a release in bin/dist/VERSION: wheels, archives, packages, images, charts and checksums (VERSION=1.2.3)
 	@.venv/bin/python scripts/dist.py --version='$(GIVEN_VERSION)' --arch='$(PACKAGES_ARCH)' --repository='$(IMAGE_REPOSITORY)'
 
 ENGINE ?= podman
 PYTHON_IMAGE ?= python:3.13-slim
 
 .PHONY: example-images
-example-images: ## images of examples/kubernetes, as bin/bank.tar and bin/stock-bank.tar (ENGINE=podman)
+example-images: ## images of examples/kubernetes and of the README's bank, also as bin/*bank.tar (ENGINE=podman)
 	$(MAKE) wheels WHEELS=linux/$(ARCH)
 	$(ENGINE) build -t localhost/bank:1 --build-arg PYTHON_IMAGE=$(PYTHON_IMAGE) --build-context wheels=bin -f examples/kubernetes/bank/Containerfile examples/kubernetes/bank
+	$(ENGINE) build -t localhost/readme-bank:1 --build-arg PYTHON_IMAGE=$(PYTHON_IMAGE) --build-context wheels=bin -f examples/kubernetes/bank/Containerfile examples/python
 	$(ENGINE) build -t localhost/stock-bank:1 --build-arg PYTHON_IMAGE=$(PYTHON_IMAGE) -f examples/kubernetes/sidecar/Containerfile examples/replicated
 	$(ENGINE) save localhost/bank:1 >bin/bank.tar
+	$(ENGINE) save localhost/readme-bank:1 >bin/readme-bank.tar
 	$(ENGINE) save localhost/stock-bank:1 >bin/stock-bank.tar
 
 ##@ Checks of releases and workflows

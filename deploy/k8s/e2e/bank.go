@@ -23,12 +23,12 @@ const callersOverrides = `{"spec": {"terminationGracePeriodSeconds": 1,
 // bankNames are the Deployments of examples/kubernetes, and their replicated objects.
 var bankNames = []string{"bank", "stock-bank"}
 
-// playBanks installs the Python examples, and runs steps while Python callers make deposits.
-func (s *testRun) playBanks(ctx context.Context, steps []step, res *result) error {
+// playBanks installs banks, and runs steps while Python callers make deposits.
+func (s *testRun) playBanks(ctx context.Context, install step, steps []step, res *result) error {
 	if len(steps) == 0 {
 		return nil
 	}
-	for _, st := range append([]step{{name: "install the banks", planned: true, run: s.installBanks}}, steps...) {
+	for _, st := range append([]step{install}, steps...) {
 		s.say("%s", st.name)
 		began := time.Now()
 		note, err := st.run(ctx)
@@ -49,12 +49,8 @@ func (s *testRun) playBanks(ctx context.Context, steps []step, res *result) erro
 }
 
 func (s *testRun) installBanks(ctx context.Context) (string, error) {
-	if s.opts.imageLoad.text != "" {
-		for _, archive := range s.opts.bankArchives {
-			if err := s.opts.imageLoad.run(ctx, archive); err != nil {
-				return "", err
-			}
-		}
+	if err := s.loadImages(ctx, s.opts.bankArchives...); err != nil {
+		return "", err
 	}
 	if err := s.applyKustomization(ctx, "e2e/bank"); err != nil {
 		return "", err
@@ -74,7 +70,13 @@ func (s *testRun) installBanks(ctx context.Context) (string, error) {
 	if _, err := s.kube.run(ctx, append(run, bankNames...)...); err != nil {
 		return "", err
 	}
-	return "", waitFor(ctx, s.opts.limit, "the Python callers", func(ctx context.Context) (string, error) {
+	return "", s.awaitCallers(ctx, callersPod)
+}
+
+// awaitCallers waits for the callers in a pod or Deployment, which the test uses from then on.
+func (s *testRun) awaitCallers(ctx context.Context, where string) error {
+	s.callers = where
+	return waitFor(ctx, s.opts.limit, "the Python callers", func(ctx context.Context) (string, error) {
 		_, err := s.tellCallers(ctx, "pause") // the audit of this step resumes them
 		return "", err
 	})
@@ -96,8 +98,8 @@ func (s *testRun) applyKustomization(ctx context.Context, dir string) error {
 
 // tellCallers calls a method of the class Control in bank/callers.py, and returns its result as JSON.
 func (s *testRun) tellCallers(ctx context.Context, method string) (string, error) {
-	return s.kube.run(ctx, "exec", callersPod, "--", "pyro-cluster", "call", "PYRO:callers@"+controlAddress, method,
-		"--output=json", "--timeout="+s.opts.limit.String())
+	return s.kube.run(ctx, "exec", s.callers, "--", "pyro-cluster", "call", "PYRO:callers@"+controlAddress, method,
+		"--tls-ca=", "--tls-cert=", "--tls-key=", "--output=json", "--timeout="+s.opts.limit.String())
 }
 
 // audit has every caller check its balance, and returns what they saw since the last audit.

@@ -18,12 +18,12 @@ var version2Source string
 // bankSteps are the steps under Python callers.  Each acts on both banks.
 func (s *testRun) bankSteps() []step {
 	return []step{
-		{bank: true, key: "bank-update", name: "roll the banks to a new version", planned: true, run: s.updateBanks},
-		{bank: true, key: "bank-scale-up", name: "scale the banks to 5", planned: true, run: s.scaleBanks(5)},
-		{bank: true, key: "bank-scale-down", name: "scale the banks to 2", planned: true, run: s.scaleBanks(2)},
-		{bank: true, key: "bank-drain", name: "drain the primary's machine", planned: true, run: s.drainPrimary},
-		{bank: true, key: "bank-delete-all", name: "delete all pods of the banks at once", run: s.deleteBanks},
-		{bank: true, key: "bank-restore", name: "lose the nodes' volumes, restore a backup", run: s.restore},
+		{part: withBanks, key: "bank-update", name: "roll the banks to a new version", planned: true, run: s.updateBanks},
+		{part: withBanks, key: "bank-scale-up", name: "scale the banks to 5", planned: true, run: s.scaleBanks(5)},
+		{part: withBanks, key: "bank-scale-down", name: "scale the banks to 2", planned: true, run: s.scaleBanks(2)},
+		{part: withBanks, key: "bank-drain", name: "drain the primary's machine", planned: true, run: s.drainPrimary},
+		{part: withBanks, key: "bank-delete-all", name: "delete all pods of the banks at once", run: s.deleteBanks},
+		{part: withBanks, key: "bank-restore", name: "lose the nodes' volumes, restore a backup", run: s.restore},
 	}
 }
 
@@ -50,14 +50,18 @@ func (s *testRun) updateBanks(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	return "", s.checkVersion2(ctx)
+}
+
+func (s *testRun) checkVersion2(ctx context.Context) error {
 	var currency string
 	if err := s.onNode(ctx, &currency, "call", "PYRONAME:bank", "currency"); err != nil {
-		return "", err
+		return err
 	}
 	if currency != "EUR" {
-		return "", fmt.Errorf("the new version's method returns %q, want EUR", currency)
+		return fmt.Errorf("the new version's method returns %q, want EUR", currency)
 	}
-	return "", nil
+	return nil
 }
 
 // member is a server in the output of "replicate status".
@@ -121,7 +125,11 @@ func (s *testRun) machineOfPrimary(ctx context.Context, bank workload) (string, 
 	}
 	for _, p := range pods {
 		address := "@" + net.JoinHostPort(p.Status.PodIP, "")
-		if slices.ContainsFunc(members, func(m member) bool { return m.Primary && strings.Contains(m.URI, address) }) {
+		name := "@" + strings.NewReplacer(".", "-", ":", "-").Replace(p.Status.PodIP) + "." // under TLS
+		isPrimary := func(m member) bool {
+			return m.Primary && (strings.Contains(m.URI, address) || strings.Contains(m.URI, name))
+		}
+		if slices.ContainsFunc(members, isPrimary) {
 			return p.Spec.NodeName, nil
 		}
 	}
@@ -134,7 +142,7 @@ func (s *testRun) deleteBanks(ctx context.Context) (string, error) {
 	return "", err
 }
 
-// restore follows docs/kubernetes.md.  The callers pause before the last backup, since a restore
+// restore follows docs/kubernetes-operations.md.  The callers pause before the last backup, since a restore
 // loses what came after it.  They and the banks' pods keep running, and must find the new cluster.
 func (s *testRun) restore(ctx context.Context) (string, error) {
 	if _, err := s.tellCallers(ctx, "pause"); err != nil {

@@ -9,13 +9,13 @@ import (
 
 // diagnose writes the state of the namespace to files in dir: events, objects, and the logs of all
 // pods.
-func (s *testRun) diagnose(ctx context.Context, dir string) error {
+func (k kubectl) diagnose(ctx context.Context, dir string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
 	var errs []error
 	save := func(name string, args ...string) {
-		out, err := s.kube.run(ctx, args...)
+		out, err := k.run(ctx, args...)
 		if err != nil {
 			out += err.Error() + "\n" // the failure is useful for the diagnosis too
 		}
@@ -26,7 +26,7 @@ func (s *testRun) diagnose(ctx context.Context, dir string) error {
 	save("nodes.txt", "get", "nodes", "--output=wide")
 	save("pods.txt", "describe", "pods")
 	var pods list[pod]
-	if err := s.kube.get(ctx, &pods, "get", "pods"); err != nil {
+	if err := k.get(ctx, &pods, "get", "pods"); err != nil {
 		errs = append(errs, err)
 	}
 	for _, p := range pods.Items {

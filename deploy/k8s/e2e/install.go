@@ -20,9 +20,6 @@ func (s *testRun) install(ctx context.Context, res *result) error {
 	began := time.Now()
 	r := &row{Step: "install"}
 	res.Steps = append(res.Steps, r)
-	if err := s.chooseWatch(ctx, res); err != nil {
-		return err
-	}
 	if err := s.apply(ctx); err != nil {
 		return err
 	}
@@ -65,11 +62,8 @@ func watchOf(nodes []kubeNode, dns []pod) string {
 
 // apply loads the image and applies the manifests in a namespace of the test's own.
 func (s *testRun) apply(ctx context.Context) error {
-	if s.opts.imageLoad.text != "" {
-		s.say("loading %s", s.opts.archive)
-		if err := s.opts.imageLoad.run(ctx, s.opts.archive); err != nil {
-			return err
-		}
+	if err := s.loadImages(ctx, s.opts.archive); err != nil {
+		return err
 	}
 	manifests, err := s.kube.run(ctx, "kustomize", s.opts.manifests)
 	if err != nil {
@@ -78,22 +72,8 @@ func (s *testRun) apply(ctx context.Context) error {
 	if s.opts.image != "" {
 		manifests = withImage(manifests, s.opts.image)
 	}
-	s.say("installing in namespace %s", s.kube.namespace)
-	if _, err := s.kube.run(ctx, "create", "namespace", s.kube.namespace); err != nil {
-		// The command tells this failure from others only by its text.
-		if strings.Contains(err.Error(), "already exists") {
-			return fmt.Errorf("namespace %s exists: remove it, or choose another one with -namespace", s.kube.namespace)
-		}
+	if err := s.createNamespace(ctx, s.kube); err != nil {
 		return err
-	}
-	s.installed = true
-	if !s.opts.keep {
-		s.onUndo("removing namespace "+s.kube.namespace, func(ctx context.Context) error {
-			// Kubernetes keeps a namespace for half of the longest grace period of the pods that it finds there.
-			_, stopErr := s.kube.run(ctx, "delete", "statefulsets", "--all", "--cascade=foreground", "--timeout="+(cleanupTimeout/2).String())
-			_, err := s.kube.run(ctx, "delete", "namespace", s.kube.namespace, "--wait", "--timeout="+cleanupTimeout.String())
-			return errors.Join(stopErr, err)
-		})
 	}
 	if _, err := s.kube.feed(ctx, strings.NewReader(manifests), "apply", "--filename=-"); err != nil {
 		return err
@@ -106,6 +86,42 @@ func (s *testRun) apply(ctx context.Context) error {
 	}
 	if s.servers.flag("group") == "" || s.servers.flag("ns") == "" {
 		return fmt.Errorf("%s has no --group or no --ns among its arguments", s.servers.ref())
+	}
+	return nil
+}
+
+// loadImages gives archives to IMAGE_LOAD.  Without that command, the cluster pulls the images.
+func (s *testRun) loadImages(ctx context.Context, archives ...string) error {
+	if s.opts.imageLoad.text == "" {
+		return nil
+	}
+	for _, archive := range archives {
+		s.say("loading %s", archive)
+		if err := s.opts.imageLoad.run(ctx, archive); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// createNamespace makes the namespace of k, which the cleanup removes.
+func (s *testRun) createNamespace(ctx context.Context, k kubectl) error {
+	s.say("installing in namespace %s", k.namespace)
+	if _, err := k.run(ctx, "create", "namespace", k.namespace); err != nil {
+		// The command tells this failure from others only by its text.
+		if strings.Contains(err.Error(), "already exists") {
+			return fmt.Errorf("namespace %s exists: remove it, or choose another one with -namespace", k.namespace)
+		}
+		return err
+	}
+	s.namespaces = append(s.namespaces, k)
+	if !s.opts.keep {
+		s.onUndo("removing namespace "+k.namespace, func(ctx context.Context) error {
+			// Kubernetes keeps a namespace for half of the longest grace period of the pods that it finds there.
+			_, stopErr := k.run(ctx, "delete", "statefulsets", "--all", "--cascade=foreground", "--timeout="+(cleanupTimeout/2).String())
+			_, err := k.run(ctx, "delete", "namespace", k.namespace, "--wait", "--timeout="+cleanupTimeout.String())
+			return errors.Join(stopErr, err)
+		})
 	}
 	return nil
 }

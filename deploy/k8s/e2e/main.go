@@ -1,7 +1,8 @@
 // Command e2e, built as bin/story, is the end-to-end test on Kubernetes.  It installs pyro-cluster in the cluster of
 // KUBECONFIG, and puts it through updates, kills, a node crash, drains and scaling, while a load
 // test makes calls and names are registered.  It then does much the same to the Python banks of
-// examples/kubernetes, and restores a backup.  It prints what callers noticed.  It exits with 1 if
+// examples/kubernetes, and restores a backup.  Last it installs both charts with mTLS and an ACL.
+// It prints what callers noticed.  It exits with 1 if
 // a call failed in a planned step, or if a registration or a deposit was lost or doubled in any
 // step.  "make test-kube" runs it; CONTRIBUTING.md describes the setup.
 package main
@@ -16,7 +17,6 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
-	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -40,8 +40,9 @@ type options struct {
 	limit     time.Duration // timeout of each wait
 	keep      bool
 
-	bankArchives []string
-	bankRegistry string
+	bankArchives  []string
+	bankRegistry  string
+	releasedImage string
 
 	imageLoad, nodeCrash, nodeStart, podKill command
 }
@@ -71,12 +72,13 @@ func parseOptions(args []string, getenv func(string) string, stderr io.Writer) (
 	f.StringVar(&o.manifests, "manifests", "deploy/k8s/e2e", "folder of the kustomization to install")
 	f.StringVar(&o.image, "image", "", "image of all containers, if not that of the manifests")
 	f.StringVar(&o.archive, "archive", "", "archive of the image, for IMAGE_LOAD")
-	f.Func("bank-archive", "`archive` of a Python example's image, for IMAGE_LOAD; repeat it for both", func(path string) error {
+	f.Func("bank-archive", "`archive` of a Python example's image, for IMAGE_LOAD; repeat it for each", func(path string) error {
 		o.bankArchives = append(o.bankArchives, path)
 		return checkFile("-bank-archive", path)
 	})
-	f.StringVar(&o.bankRegistry, "bank-registry", "localhost", "`registry` with the images bank:1 and stock-bank:1")
-	f.StringVar(&o.namespace, "namespace", "pyro-story", "namespace to make, and to remove in the end")
+	f.StringVar(&o.bankRegistry, "bank-registry", "localhost", "`registry` with the images bank:1, readme-bank:1 and stock-bank:1")
+	f.StringVar(&o.releasedImage, "released-image", "localhost/pyro-cluster:released", "image of the last release, as in "+released+"image.tar")
+	f.StringVar(&o.namespace, "namespace", "pyro-story", "namespace to make, and to remove in the end; those of the charts begin with it")
 	f.StringVar(&o.out, "out", "", "folder for the table (story.md, story.json), the load test's report, and diagnostics after a failure")
 	f.StringVar(&o.work, "work", "add=3,echo:1KiB=1", "what is called, as \"pyro-cluster loadtest run --work\" takes it")
 	f.StringVar(&only, "only", "", "run these `steps` alone, by commas")
@@ -173,7 +175,7 @@ func run(ctx context.Context, args []string, getenv func(string) string, stdout,
 	res := &result{Started: s.began.UTC(), Kubernetes: version, Rate: opts.rate, Names: opts.names, Doubts: []string{}}
 	report, err := s.play(ctx, res)
 	res.evaluate(err)
-	if !res.OK && s.installed {
+	if !res.OK && len(s.namespaces) > 0 {
 		s.sayDiagnosed(ctx)
 	}
 	return errors.Join(err, res.err(), s.save(res, report, stdout), s.cleanUp(ctx))
@@ -181,20 +183,36 @@ func run(ctx context.Context, args []string, getenv func(string) string, stdout,
 
 // play installs the cluster and runs the steps.  It returns the load test's report, or nil if the
 // load test did not finish.
-func (s *testRun) play(ctx context.Context, res *result) (json.RawMessage, error) {
-	if err := s.install(ctx, res); err != nil {
-		return nil, fmt.Errorf("install: %w", err)
-	}
-	res.Image = s.servers.Spec.Template.Spec.Containers[0].Image
+func (s *testRun) play(ctx context.Context, res *result) (report json.RawMessage, err error) {
 	steps, err := chosen(s.steps(), s.opts.only)
 	if err != nil {
 		return nil, err
 	}
-	firstBank := slices.IndexFunc(steps, func(st step) bool { return st.bank })
-	if firstBank < 0 {
-		firstBank = len(steps)
+	if err := s.chooseWatch(ctx, res); err != nil {
+		return nil, fmt.Errorf("install: %w", err)
 	}
-	if err := s.tell(ctx, s.observer, steps[:firstBank], res); err != nil {
+	chartSteps := withCharts.of(steps)
+	if len(chartSteps) > 0 {
+		if err := s.checkChartNeeds(ctx); err != nil {
+			return nil, err
+		}
+	}
+	res.Image = s.nodeImage()
+	if needsManifests := len(chartSteps) < len(steps); needsManifests {
+		if report, err = s.playManifests(ctx, steps, res); err != nil {
+			return report, err
+		}
+	}
+	return report, s.playBanks(ctx, step{name: "install the charts", planned: true, run: s.installCharts}, chartSteps, res)
+}
+
+// playManifests runs the parts that use kustomize.
+func (s *testRun) playManifests(ctx context.Context, steps []step, res *result) (json.RawMessage, error) {
+	if err := s.install(ctx, res); err != nil {
+		return nil, fmt.Errorf("install: %w", err)
+	}
+	res.Image = s.servers.Spec.Template.Spec.Containers[0].Image
+	if err := s.tell(ctx, s.observer, withLoadTest.of(steps), res); err != nil {
 		return nil, err
 	}
 	report, err := s.observer.end(ctx, s.opts.limit)
@@ -204,12 +222,12 @@ func (s *testRun) play(ctx context.Context, res *result) (json.RawMessage, error
 	if res.Doubts, err = doubtsIn(report); err != nil {
 		return report, err
 	}
-	return report, s.playBanks(ctx, steps[firstBank:], res)
+	return report, s.playBanks(ctx, step{name: "install the banks", planned: true, run: s.installBanks}, withBanks.of(steps), res)
 }
 
 // cleanUp undoes the test's changes, even after Ctrl-C.
 func (s *testRun) cleanUp(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*cleanupTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Duration(1+len(s.namespaces))*cleanupTimeout)
 	defer cancel()
 	return s.putRight(ctx)
 }
@@ -227,8 +245,10 @@ func (s *testRun) sayDiagnosed(ctx context.Context) {
 			return
 		}
 	}
-	if err := s.diagnose(ctx, dir); err != nil {
-		s.say("diagnostics are not complete: %v", err)
+	for _, k := range s.namespaces {
+		if err := k.diagnose(ctx, filepath.Join(dir, k.namespace)); err != nil {
+			s.say("diagnostics are not complete: %v", err)
+		}
 	}
 	s.say("events, objects and logs are in %s", dir)
 }

@@ -23,8 +23,9 @@ type testRun struct {
 	servers  workload   // the Deployment
 	banks    []workload // the Deployments of bankNames, once they are installed
 	watch    string     // the Kubernetes node of the observer
+	callers  string     // the pod or the Deployment of the Python callers
 
-	installed bool // true once the namespace has been created
+	namespaces []kubectl // those that the test has created
 
 	undo []undo // pending cleanup actions
 }
@@ -35,12 +36,26 @@ type undo struct {
 	do   func(ctx context.Context) error
 }
 
+// part says what is installed during a step.  The parts run in this order.
+type part int
+
+const (
+	withLoadTest part = iota // the manifests, under a load test
+	withBanks                // also the examples' banks, under Python callers
+	withCharts               // both charts in a new namespace, under Python callers
+)
+
+// of returns the steps that belong to the part.
+func (p part) of(steps []step) []step {
+	return slices.DeleteFunc(slices.Clone(steps), func(st step) bool { return st.part != p })
+}
+
 // step is one thing that happens to the cluster.
 type step struct {
 	key     string // the step's name in -only
 	name    string
-	planned bool      // no call may fail
-	bank    bool      // it runs under Python callers, after the load test
+	planned bool // no call may fail
+	part    part
 	needs   []command // the step is skipped unless these commands are set
 	run     func(ctx context.Context) (note string, err error)
 }

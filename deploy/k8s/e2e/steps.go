@@ -11,7 +11,7 @@ import (
 
 // steps returns the steps that follow the installation.
 func (s *testRun) steps() []step {
-	return append([]step{
+	return slices.Concat([]step{
 		{key: "call", name: "register and call", planned: true, run: s.registerAndCall},
 		{key: "update-servers", name: "rolling update of the object servers", planned: true, run: func(ctx context.Context) (string, error) { return s.update(ctx, s.servers) }},
 		{key: "update-nodes", name: "rolling update of the nodes", planned: true, run: func(ctx context.Context) (string, error) { return s.update(ctx, s.nodes) }},
@@ -22,7 +22,7 @@ func (s *testRun) steps() []step {
 		{key: "delete-all", name: "delete all pods at once", run: s.deleteAll},
 		{key: "scale-up", name: "scale the object servers up", planned: true, run: func(ctx context.Context) (string, error) { return s.scale(ctx, 2) }},
 		{key: "scale-down", name: "scale the object servers down", planned: true, run: func(ctx context.Context) (string, error) { return s.scale(ctx, 1) }},
-	}, s.bankSteps()...)
+	}, s.bankSteps(), s.chartSteps())
 }
 
 // chosen returns the steps with these keys, in their original order.  Without keys it returns all.

@@ -64,7 +64,7 @@ class Caller:
     def _deposit(self) -> bool:
         tally, start = self._tally, time.monotonic()
         try:
-            balance = self._bank.deposit(self._account, 1)
+            balance = int(self._bank.deposit(self._account, 1))  # the README's bank returns a Decimal
         except Exception as error:  # noqa: BLE001 - any exception is a failed call
             tally.failed += 1
             tally.error = f"{self._account}: {error!r}"

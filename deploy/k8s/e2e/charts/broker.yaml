@@ -1,0 +1,16 @@
+# What the test adds to values-production.yaml.
+acl:
+  rules:
+  - {who: admin, may: all}
+  - {who: prometheus, may: lookup}
+  - {who: bank, may: "register:bank"}
+  - {who: group, may: "register:group"}
+  - {who: stock, may: ["register:stock*", "lookup:stock*"]}
+  - {who: shop, may: ["lookup:bank", "call:bank.*"]}
+podLabels: {pyro-cluster/story: "yes"}
+networkPolicy: {from: []}
+
+# The test needs no Prometheus operator, and scrapes by itself.
+podMonitor: {enabled: false}
+prometheusRule: {enabled: false}
+certManager: {clients: [prometheus]}

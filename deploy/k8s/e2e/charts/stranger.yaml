@@ -1,0 +1,8 @@
+# A pod without credentials, in which the test runs commands.
+mode: worker
+replicas: 1
+minReadySeconds: 0
+terminationGracePeriodSeconds: 21
+command: [sleep, "600"]
+volumes: [{name: ca, secret: {secretName: bank-cert, items: [{key: ca.crt, path: ca.crt}]}}]
+volumeMounts: [{name: ca, mountPath: /ca}]
