@@ -21,6 +21,8 @@ import (
 
 // Options configure an [Authenticator].
 type Options struct {
+	// LoginFailed is called for each request or sign-in whose credentials are refused.  It may be nil.
+	LoginFailed func(r *http.Request, err error)
 	// TLS is the configuration of the Pyro port; nil accepts only plain connections.  Client
 	// certificates are optional here, since probes and browsers have none.
 	TLS *tls.Config
@@ -53,7 +55,7 @@ func (a *Authenticator) Guard(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c, err := a.caller(r)
 		if err != nil {
-			a.opts.Logger.Info("HTTP client refused", "peer", r.RemoteAddr, "error", err)
+			a.reportFailedLogin("HTTP client refused", r, err)
 			if r.Header.Get("Authorization") != "" {
 				w.Header().Set("WWW-Authenticate", `Basic realm="pyro-cluster"`)
 			}
@@ -64,6 +66,13 @@ func (a *Authenticator) Guard(next http.Handler) http.Handler {
 		defer cancel()
 		next.ServeHTTP(w, r.WithContext(ctx))
 	})
+}
+
+func (a *Authenticator) reportFailedLogin(message string, r *http.Request, err error) {
+	a.opts.Logger.Info(message, "peer", r.RemoteAddr, "error", err)
+	if a.opts.LoginFailed != nil {
+		a.opts.LoginFailed(r, err)
+	}
 }
 
 // recheckInterval is how long a streaming response may outlive the secret of its request.
@@ -179,7 +188,7 @@ func (a *Authenticator) SignIn(w http.ResponseWriter, r *http.Request, secret st
 	if !ok {
 		var err error
 		if c, err = a.authenticate(r, secret, true); err != nil {
-			a.opts.Logger.Info("sign-in refused", "peer", r.RemoteAddr, "error", err)
+			a.reportFailedLogin("sign-in refused", r, err)
 			if errors.Is(err, authn.ErrNoCertificate) {
 				return errors.New(`this node requires a client certificate, too: use the link that "pyro-cluster cluster page" prints`)
 			}
