@@ -37,6 +37,9 @@ type plan struct {
 	Command string // shell command that does the same; may be empty
 	Back    string // address of the page to return to
 
+	node      string // id of the node that is changed, if the user has chosen one
+	arguments string // what else identifies the change in the audit log
+
 	action, name string                                                                  // the permission that the change needs
 	run          func(ctx context.Context, actor, reason string) (did string, err error) // nil if Blocked
 }
@@ -81,7 +84,7 @@ func planLead(n Node, to *member) *plan {
 	x := &plan{
 		Title: "Make " + title(to) + " the leader", Button: "Make it the leader", Back: "/", action: "admin",
 		Said:    []string{title(to) + " takes over from the current leader.", "Writes and lookups pause, usually for less than a tenth of a second. None is lost."},
-		Command: shellCommand("cluster transfer --to", to.ID),
+		Command: shellCommand("cluster transfer --to", to.ID), node: to.ID,
 	}
 	switch {
 	case to.Role == naming.RoleLeader:
@@ -100,7 +103,7 @@ func planLead(n Node, to *member) *plan {
 func planRemoveNode(n Node, now *clusterState, gone *member) *plan {
 	x := &plan{
 		Title: "Remove " + title(gone) + " from the cluster", Button: "Remove permanently", Back: "/", action: "admin",
-		Command: shellCommand("cluster remove", gone.ID),
+		Command: shellCommand("cluster remove", gone.ID), node: gone.ID,
 	}
 	voters, alive := 0, 0
 	for i := range now.nodes {
@@ -235,7 +238,7 @@ func planLeave(n Node, group, id string) (*plan, error) {
 	x := &plan{
 		Title: "Remove " + cmp.Or(where(m.URI), id) + " from " + group, Button: "Remove member", Back: nameURL(group), action: "register", name: group,
 		Said:    []string{fmt.Sprintf("%d of %s stay%s, and %d of them answer%s.", len(g.Members)-1, numtext.GroupedCount(len(g.Members), "member"), does(len(g.Members)-1, "s", ""), answering, does(answering, "s", ""))},
-		Command: shellCommand("ns leave", group, id),
+		Command: shellCommand("ns leave", group, id), arguments: "member=" + id,
 	}
 	switch {
 	case len(g.Members) == 1:
@@ -372,6 +375,7 @@ func (p *Page) change(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), changeTime)
 	defer cancel()
 	did, err := x.run(ctx, who, reason)
+	p.audit(ctx, q.Get("do"), x, err)
 	attrs := []any{"change", q.Get("do"), "node", q.Get("node"), "of", q.Get("name"), "member", q.Get("member"), "by", who, "reason", reason}
 	if q.Has("topic") {
 		attrs = append(attrs, "topic", q.Get("topic"), "group", q.Get("group"), "letter", q.Get("letter"))
@@ -387,6 +391,14 @@ func (p *Page) change(w http.ResponseWriter, r *http.Request) {
 	to.Set("note", p.flashMessages.leave(did))
 	back.RawQuery = to.Encode()
 	http.Redirect(w, r, back.String(), http.StatusSeeOther)
+}
+
+// audit reports the outcome of a change.  It takes the target from the plan, because a form may
+// have fields that the change ignores.
+func (p *Page) audit(ctx context.Context, change string, x *plan, err error) {
+	if p.opts.Audit != nil {
+		p.opts.Audit(ctx, "web."+change, cmp.Or(x.node, x.name), x.arguments, err)
+	}
 }
 
 // keepDrained transfers leadership whenever the node has it while drained: the others may elect it

@@ -22,6 +22,7 @@ func planDrainMember(n Node, group, id string, drain bool) (*plan, error) {
 	x := &plan{
 		Title: "Put " + member + " back into service", Button: "Resume member", Command: shellCommand("ns resume", group, id),
 		Said: []string{"It gets calls of " + group + " again."}, Back: nameURL(group), action: "register", name: group,
+		arguments: "member=" + id,
 	}
 	if drain {
 		kind, did = fsm.KindDrainMember, " is out of service."

@@ -19,6 +19,7 @@ func (p *Page) planRequeue(n Node, topic, group, letter string) (*plan, error) {
 	}
 	x := &plan{
 		Title: "Requeue a dead letter of " + group, Button: "Requeue", Back: groupURL(topic, group), action: "publish", name: topic,
+		arguments: "group=" + group,
 		Said: []string{
 			"The job goes back to " + group + " with fresh attempts. No other consumer group gets it again.",
 			"What its earlier attempts have done is not undone.",

@@ -124,6 +124,10 @@ type Options struct {
 	// not loaded yet.  Nil uses Authorize.
 	Allowed func(ctx context.Context, action string) (func(name string) bool, error)
 
+	// Audit gets the outcome of each change that a user has confirmed.  An empty target means this
+	// node.  It may be nil.
+	Audit func(ctx context.Context, operation, target, arguments string, err error)
+
 	Logger *slog.Logger // receives each change that is made through the UI; nil discards
 }
 

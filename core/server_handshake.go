@@ -86,7 +86,7 @@ func (c *serverConn) logRefused(ctx context.Context, object string, err error) {
 	}
 	c.daemon.opts.Logger.LogAttrs(ctx, slog.LevelInfo, "client refused", attrs...)
 	if o, ok := c.daemon.opts.Observer.(servedcall.HandshakeObserver); ok {
-		o.ObserveRefusal(err)
+		o.ObserveRefusal(c.peer, err)
 	}
 }
 

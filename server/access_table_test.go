@@ -57,9 +57,17 @@ var routeAccess = map[string]string{
 type accessRow struct {
 	who  string
 	args []any // valid enough to reach the permission check
+	// audit has the target and the arguments in the audit line of a permitted call, where SELF is
+	// the node's id.  If it is empty, no line may name the method.
+	audit string
 }
 
-func needs(who string, args ...any) accessRow { return accessRow{who, args} }
+func needs(who string, args ...any) accessRow { return accessRow{who: who, args: args} }
+
+func (r accessRow) audited(line string) accessRow {
+	r.audit = line
+	return r
+}
 
 // methodAccess has every method of every object on the Pyro port.  None is public.  server is the
 // test's own object server, which the node may probe and call back.
@@ -101,7 +109,7 @@ func methodAccess(server python.URI) map[string]map[string]accessRow {
 			"leave":           needs("register", "g", "member"),
 			"report":          needs("register", "g", "member", map[string]any{}),
 			"missing_members": needs("register", []any{python.Tuple{"g", "member"}}),
-			"set_drained":     needs("register", "g", "m", true),
+			"set_drained":     needs("register", "g", "m", true).audited("g member=m drained=true"),
 			"leave_dead":      needs("register", "g"),
 			"remove":          needs("remove", "x"),
 
@@ -113,7 +121,7 @@ func methodAccess(server python.URI) map[string]map[string]accessRow {
 			"unlock":    needs("lock", "x", someLease),
 			"holder":    needs("lock", "x"),
 
-			"set_rules": needs("admin", "rules: [{who: anyone, may: all}]", 1<<40), // fails for the revision
+			"set_rules": needs("admin", "rules: [{who: anyone, may: all}]", 1<<40).audited("acl"), // fails for the revision
 		},
 		"Pyro.Cluster": {
 			"nodes":    needs(authenticated),
@@ -122,11 +130,11 @@ func methodAccess(server python.URI) map[string]map[string]accessRow {
 			"sign_in":  needs(authenticated),
 			"identify": needs(authenticated, "secret", "audience"),
 			"clients":  needs("lookup"),
-			"backup":   needs(several),
-			"transfer": needs("admin", "unknown"),
-			"drain":    needs("admin"),
-			"undrain":  needs("admin"),
-			"remove":   needs("admin", "unknown"),
+			"backup":   needs(several).audited("SELF"),
+			"transfer": needs("admin", "unknown").audited("unknown"),
+			"drain":    needs("admin").audited("SELF"),
+			"undrain":  needs("admin").audited("SELF"),
+			"remove":   needs("admin", "unknown").audited("unknown"),
 
 			"call_rules":   needs(authenticated, "x", []string{"m"}),
 			"authenticate": needs(authenticated, "token", "audience"),
@@ -135,24 +143,24 @@ func methodAccess(server python.URI) map[string]map[string]accessRow {
 			"unenforced":   needs(authenticated, ""),
 		},
 		"Pyro.Support": {
-			"read": needs("admin", "runtime.json"),
+			"read": needs("admin", "runtime.json").audited("SELF part=runtime.json"),
 		},
 		"Pyro.Replicator": {
 			"list":       needs(authenticated),
 			"status":     needs("lookup", "x"),
-			"replicate":  needs("register", "x", "{}"),
-			"end":        needs("remove", "x"),
-			"define":     needs("register", "x", "{}"),
-			"suspend":    needs("remove", "x"),
-			"resume":     needs("register", "x"),
-			"state":      needs("register", "x"),
-			"save":       needs("register", "x"),
-			"skip":       needs("register", "x"),
+			"replicate":  needs("register", "x", "{}").audited("x"),
+			"end":        needs("remove", "x").audited("x force=false"),
+			"define":     needs("register", "x", "{}").audited("x"),
+			"suspend":    needs("remove", "x").audited("x"),
+			"resume":     needs("register", "x").audited("x allow_empty=false"),
+			"state":      needs("register", "x").audited("x"),
+			"save":       needs("register", "x").audited("x"),
+			"skip":       needs("register", "x").audited("x"),
 			"join":       needs("register", "x", "PYRO:x@localhost:1", "lease", "token"),
-			"load":       needs("register", "x", []byte{}),
+			"load":       needs("register", "x", []byte{}).audited("x discard_calls=false"),
 			"read_part":  needs("register", "x", []byte{}),
 			"write_part": needs("register", "x", []byte{}, nil),
-			"load_parts": needs("register", "x", []byte{}),
+			"load_parts": needs("register", "x", []byte{}).audited("x"),
 			"member":     needs("lookup register", "x", "PYRO:x@localhost:1"),
 			"leave":      needs("register", "x", "PYRO:x@localhost:1"),
 			// For an object that exists, the caller also needs the permission to publish.
@@ -187,20 +195,20 @@ func methodAccess(server python.URI) map[string]map[string]accessRow {
 			"retry_events":        needs("subscribe", "y", "name", []byte{}, 0.0),
 			"reject_events":       needs("subscribe", "y", "name", []byte{}),
 			"requeue_events":      needs(several, "y", "name"),
-			"remove_subscription": needs("subscribe", "y", "name"),
+			"remove_subscription": needs("subscribe", "y", "name").audited("y name=name"),
 			"read_events":         needs("subscribe", "y", 1, 0.0),
 			"event_at":            needs("subscribe", "y", 0),
 			"topic_status":        needs("subscribe", "y"),
 
-			"create_topic": needs("register", "x"),
+			"create_topic": needs("register", "x").audited("x keep=0 max_bytes=0 max_events=0"),
 			"ensure_topic": needs("register", "x"),
-			"remove_topic": needs("remove", "x"),
-			"purge_topic":  needs("remove", "x", 1),
+			"remove_topic": needs("remove", "x").audited("x"),
+			"purge_topic":  needs("remove", "x", 1).audited("x before=1"),
 		},
 		"Pyro.MessageBus": {
 			"topics":       needs(authenticated),
 			"add_topic":    needs("register", "bus"),
-			"remove_topic": needs("remove", "other"),
+			"remove_topic": needs("remove", "other").audited("other"),
 			"send":         needs("publish", "bus", "message"),
 			"send_no_ack":  needs(authenticated, "bus", "message"), // oneway: the same function as send, but no reply shows a refusal
 			"subscribe":    needs("subscribe", "bus", someCallback),

@@ -72,6 +72,7 @@ func startClosedNode(t *testing.T) *closedNode {
 	cfg := single(t)
 	cfg.HTTP = &HTTPConfig{Gateway: &gateway.Options{}, Profiler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})}
 	cfg.TLS = files.Config
+	cfg.AuditLog = filepath.Join(n.dir, "audit")
 	cfg.Secret, err = auth.SecretFile(n.secrets)
 	check(t, err)
 	n.node = startNode(t, cfg)
@@ -224,6 +225,7 @@ func TestAccess(t *testing.T) {
 	n.checkRouter()
 	n.checkMethodsListed()
 	n.checkMethods()
+	n.checkAudit()
 }
 
 func (n *closedNode) checkRoutesListed() {

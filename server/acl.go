@@ -4,13 +4,9 @@ import (
 	"context"
 	"errors"
 	"math"
-	"net/http"
 	"slices"
 
-	"github.com/pyro-cluster/pyro-cluster/acl"
-	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/node/audit"
 	"github.com/pyro-cluster/pyro-cluster/naming/nameserver"
 )
 
@@ -50,35 +46,10 @@ func (n *Node) catchUp(ctx context.Context) error {
 // changed passes the effects of a log entry to the audit log, the broker and the ACL guard.
 func (n *Node) changed(changes []fsm.Change) {
 	if n.audit != nil {
-		n.audit.Changed(changes)
+		n.auditChanges.Changed(changes)
 	}
 	n.events.Changes(changes)
 	if slices.ContainsFunc(changes, func(c fsm.Change) bool { return c.Kind == fsm.ChangeDocument || c.Kind == fsm.ChangeRestored }) {
 		n.guard.Changed()
 	}
-}
-
-func (n *Node) openAudit() (err error) {
-	if n.cfg.AuditLog == "" {
-		return nil
-	}
-	if n.audit, err = audit.Open(n.cfg.AuditLog, n.log); err == nil || errors.Is(err, cluster.ErrNewerVersion) {
-		return err
-	}
-	const f field = "AuditLog"
-	return &ConfigError{Field: string(f), Err: err, problem: textf("%v", err), hint: textf("name a file that the node may write with %s", f)}
-}
-
-// auditDecision records a refusal, or the action of an administrator.
-func (n *Node) auditDecision(c acl.Caller, do acl.Action, name string, d acl.Decision) {
-	if n.audit != nil {
-		n.audit.Judged(c, do, name, d)
-	}
-}
-
-// auditUnauthenticated records a request that the HTTP port refused for lack of credentials.
-func (n *Node) auditUnauthenticated(r *http.Request) {
-	const maxPath = 200 // the client controls the path's length
-	c, _ := acl.CallerFrom(r.Context())
-	n.auditDecision(c, "http", r.URL.Path[:min(len(r.URL.Path), maxPath)], acl.Decision{})
 }

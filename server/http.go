@@ -121,6 +121,7 @@ func (n *Node) authorizeProfile(next http.Handler) http.Handler {
 			http.Error(w, err.Error(), http.StatusForbidden)
 			return
 		}
+		n.auditOperation(r.Context(), "profile", n.ID(), "path="+r.URL.Path, nil)
 		next.ServeHTTP(w, r)
 	})
 }
@@ -136,6 +137,7 @@ func (n *Node) initWebUI() (err error) {
 		Replicated: n.conductor.Stats, Members: n.statsOf, Value: introspect.JSON, Stage: &n.stage, CheckDrain: n.checkDrain, Logger: n.log,
 		Console: console.Options{Authorize: n.guard.Check, Allowed: n.guard.Allowed, Clients: n.clients, Conditions: n.monitor.Local, Outcomes: &n.outcomes},
 	}
+	opts.Console.Audit = n.auditOperation
 	if a := n.httpAuth; a != nil {
 		opts.Console.Who, opts.Console.SignIn, opts.Console.SignOut = a.Who, a.SignIn, a.SignOut
 	}

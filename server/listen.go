@@ -47,7 +47,7 @@ func (n *Node) listen() error {
 	if err != nil {
 		return listenError(err, fieldHTTPPort)
 	}
-	n.httpAuth = webauth.New(webauth.Options{TLS: n.serverTLS(), Policy: n.policy, Refused: n.auditUnauthenticated, Port: portOf(ln), Logger: n.log})
+	n.httpAuth = webauth.New(webauth.Options{TLS: n.serverTLS(), Policy: n.policy, Refused: n.auditUnauthenticated, LoginFailed: n.auditHTTPLogin, Port: portOf(ln), Logger: n.log})
 	n.http = n.httpAuth.Listen(files.Listener(ln, openfiles.HTTP, n.log))
 	return nil
 }
@@ -65,12 +65,13 @@ func (n *Node) listenPyro(ctx context.Context, files openfiles.Limit) error {
 			return n.router.Forward(ctx, v)
 		}
 	}
+	authenticate := n.policy.WithServerTokens(func(id string) python.URI { return n.daemon.URI(id) }, n.verifyToken)
 	limits := n.cfg.Limits
 	n.daemon, err = core.NewDaemon(files.Listener(ln, openfiles.Client, n.log), core.DaemonOptions{
 		Advertise:               advertised(n.cfg.Advertise, n.cfg.Host, portOf(ln)),
 		TLS:                     n.serverTLS(),
 		TLSOptional:             n.cfg.TLSOptional,
-		ValidateHandshake:       acl.Direct(n.policy.WithServerTokens(func(id string) python.URI { return n.daemon.URI(id) }, n.verifyToken)),
+		ValidateHandshake:       acl.Direct(n.auditPyroLogins(authenticate)),
 		Forward:                 n.spans.Forward(n.guard.Forward(n.policy.Forward(n.conductor.Forward(route)))),
 		MaxConnections:          limits.MaxConnections,
 		MaxConnectionsPerClient: limits.MaxConnectionsPerClient,

@@ -26,7 +26,7 @@ type nodeMetrics struct {
 }
 
 func (n *Node) initMetrics() (err error) {
-	m := &nodeMetrics{registry: prometheus.NewRegistry(), served: new(monitor.Clients), traffic: webui.NewTraffic()}
+	m := &nodeMetrics{registry: prometheus.NewRegistry(), served: &monitor.Clients{TLSRefused: n.auditTLSLogin}, traffic: webui.NewTraffic()}
 	m.jobs = monitor.NewJobMetrics(n.localView)
 	n.metrics = m
 	if m.served.Observer, err = metrics.NewServer(m.traffic.And(m.registry), metrics.Options{}); err != nil {

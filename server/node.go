@@ -59,9 +59,10 @@ type Node struct {
 	saver      *backups.Saver // nil without scheduled backups
 
 	// These are set by Run, before the goroutines that use them start.
-	audit  *audit.Log // nil without an audit log
-	names  *nameserver.Server
-	router *failover.Router
+	audit        *audit.Log      // nil without an audit log
+	auditChanges *audit.Follower // nil without an audit log
+	names        *nameserver.Server
+	router       *failover.Router
 
 	raft     atomic.Pointer[cluster.Node]    // nil until it is open
 	gateway  atomic.Pointer[gateway.Gateway] // nil until clients are served

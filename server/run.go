@@ -71,6 +71,9 @@ func (n *Node) run(ctx context.Context) error {
 	}
 	defer raft.Close()
 	n.raft.Store(raft)
+	if n.audit != nil {
+		n.auditChanges.Flush()
+	}
 	n.metrics.node.Follow(raft)
 
 	// Clients are next.  Without a leader the name server says so, and they try another node.

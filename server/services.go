@@ -58,6 +58,7 @@ func (n *Node) serveClients(ctx context.Context, group *services) error {
 		conductor.ObjectID: n.conductor.Servant(),
 		support.ObjectID:   support.Servant(n.cfg.Support.Log, n.cfg.Support.Settings, n.metrics.registry, n.aclKnown.CheckAdmin(n.guard)),
 	} {
+		n.auditMethods(id, servant)
 		if _, err := n.daemon.Register(id, servant, expose.Options{Intercept: n.spans.Serve(id)}); err != nil {
 			return err
 		}

@@ -22,7 +22,8 @@ func (l *Log) Judged(c acl.Caller, do acl.Action, name string, d acl.Decision) {
 var events = map[fsm.ChangeKind]string{
 	fsm.ChangeNameSet: "registered", fsm.ChangeNameTags: "tagged", fsm.ChangeNameRemoved: "removed",
 	fsm.ChangeMemberJoined: "joined", fsm.ChangeMemberLeft: "left",
-	fsm.ChangeNodeRemoved: "node removed", fsm.ChangeDocument: "rules set", fsm.ChangeRequeued: "requeued",
+	fsm.ChangeNodeSet: "node registered", fsm.ChangeNodeRemoved: "node removed",
+	fsm.ChangeDocument: "rules set", fsm.ChangeRequeued: "requeued",
 }
 
 // Changed records the effects of a Raft log entry.  It skips entries that the node replays after a

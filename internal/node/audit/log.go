@@ -26,18 +26,36 @@ import (
 type Record struct {
 	Number uint64    `json:"number"` // line number, from 1
 	Time   time.Time `json:"time"`
-	// Event is "started", "rotated", "refused", "allowed" (an administrator's action) or "lost".
+	// Event is "started", "rotated", "refused", "allowed" (an administrator's action), "lost",
+	// "succeeded" or "failed" (an Operation), or "login failed".
 	// Other values name a change to a name, a member, a node or the ACL.
 	Event  string `json:"event"`
 	Who    string `json:"who,omitempty"`    // name and address of the caller
 	Action string `json:"action,omitempty"` // the ACL action that the caller attempted
-	Name   string `json:"name,omitempty"`
-	URI    string `json:"uri,omitempty"`
-	Reason string `json:"reason,omitempty"`
-	Count  int    `json:"count,omitempty"` // number of events that were dropped
+	// Operation is the method that has succeeded or failed, such as "Pyro.Cluster.drain".  Name is
+	// its target, and Arguments has the other arguments that matter.
+	Operation string `json:"operation,omitempty"`
+	Name      string `json:"name,omitempty"`
+	Arguments string `json:"arguments,omitempty"`
+	URI       string `json:"uri,omitempty"`
+	Reason    string `json:"reason,omitempty"`
+	Count     int    `json:"count,omitempty"` // number of events that were dropped
 	// Revision is the latest registry revision that the log has recorded.
 	Revision uint64 `json:"revision"`
+	// Cluster is the id of the cluster that Revision belongs to.  Releases up to 0.7 omit it.
+	Cluster string `json:"cluster,omitempty"`
 }
+
+// The events that the node adds by itself.
+const (
+	Succeeded   = "succeeded"
+	Failed      = "failed"
+	LoginFailed = "login failed"
+)
+
+// maxPerPeriod limits the events that a caller without any permission can cause.  Each has its own
+// limit, so that a flood of one kind hides no other.
+var maxPerPeriod = map[string]int{"refused": maxRefusals, Failed: maxRefusals, LoginFailed: 10}
 
 // formatVersion is the version of the line format.
 const formatVersion = 1
@@ -56,17 +74,19 @@ const (
 //
 // If a program such as logrotate moves the file away, the log continues the chain in a new file.
 type Log struct {
-	path string
-	log  *slog.Logger
-	wake chan struct{}
-	done chan struct{}
-	wait sync.WaitGroup
+	path   string
+	opened time.Time
+	log    *slog.Logger
+	wake   chan struct{}
+	done   chan struct{}
+	wait   sync.WaitGroup
 
 	mu       sync.Mutex // guards what follows
 	queue    []Record
-	lost     int // dropped records, which the next flush reports
-	refusals int // number of refusals in the current period
+	lost     int            // dropped records, which the next flush reports
+	limited  map[string]int // how often each event of maxPerPeriod has occurred in the current period
 	revision uint64
+	cluster  string // the cluster that revision belongs to; empty if it is unknown
 
 	// These belong to the writer goroutine.
 	file    *os.File
@@ -78,7 +98,7 @@ type Log struct {
 // Open opens or creates a log.  It truncates a torn last line, and records that.  The caller closes the
 // log.
 func Open(path string, log *slog.Logger) (*Log, error) {
-	l := &Log{path: path, log: log, wake: make(chan struct{}, 1), done: make(chan struct{})}
+	l := &Log{path: path, opened: time.Now(), limited: map[string]int{}, log: log, wake: make(chan struct{}, 1), done: make(chan struct{})}
 	if err := l.open(); err != nil {
 		return nil, fmt.Errorf("audit log: %w", err)
 	}
@@ -87,7 +107,7 @@ func Open(path string, log *slog.Logger) (*Log, error) {
 		l.file.Close()
 		return nil, fmt.Errorf("audit log: %s: %w", path, err)
 	}
-	l.revision = last.Revision
+	l.revision, l.cluster = last.Revision, last.Cluster
 	started := Record{Event: "started"}
 	if torn > 0 {
 		started.Reason = fmt.Sprintf("the last %d bytes were no whole line, and are gone", torn)
@@ -142,13 +162,13 @@ func (l *Log) Revision() uint64 {
 	return l.revision
 }
 
-// Add queues a record.  A zero Time means now.  Unauthenticated callers can cause refusals, so those
+// Add queues a record.  A zero Time means now.  Refusals, failures and failed logins
 // are rate-limited, and the excess is only counted.
 func (l *Log) Add(r Record) {
 	if r.Time.IsZero() {
 		r.Time = time.Now()
 	}
-	for _, text := range []*string{&r.Who, &r.Name, &r.URI, &r.Reason} {
+	for _, text := range []*string{&r.Who, &r.Name, &r.Arguments, &r.URI, &r.Reason} {
 		if n := len(*text); n > maxTextBytes {
 			*text = fmt.Sprintf("%s… (%d bytes)", (*text)[:maxTextBytes], n)
 		}
@@ -156,11 +176,12 @@ func (l *Log) Add(r Record) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.revision = max(l.revision, r.Revision)
-	r.Revision = l.revision
-	if r.Event == "refused" {
-		l.refusals++
+	r.Revision, r.Cluster = l.revision, l.cluster
+	limit, isLimited := maxPerPeriod[r.Event]
+	if isLimited {
+		l.limited[r.Event]++
 	}
-	if len(l.queue) >= maxQueued || (r.Event == "refused" && l.refusals > maxRefusals) {
+	if len(l.queue) >= maxQueued || (isLimited && l.limited[r.Event] > limit) {
 		l.lost++
 		return
 	}
@@ -212,9 +233,10 @@ func (l *Log) take(period bool) {
 	l.queue = nil
 	if period {
 		if l.lost > 0 {
-			records = append(records, Record{Time: time.Now(), Event: "lost", Count: l.lost, Revision: l.revision, Reason: "too many at once, or the file could not be written"})
+			records = append(records, Record{Time: time.Now(), Event: "lost", Count: l.lost, Revision: l.revision, Cluster: l.cluster, Reason: "too many at once, or the file could not be written"})
 		}
-		l.lost, l.refusals = 0, 0
+		l.lost = 0
+		clear(l.limited)
 	}
 	l.mu.Unlock()
 	if len(records) == 0 {

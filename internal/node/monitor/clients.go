@@ -2,8 +2,10 @@ package monitor
 
 import (
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"maps"
+	"net"
 	"slices"
 	"sync"
 	"time"
@@ -27,6 +29,9 @@ const (
 
 // Clients is a daemon's observer that remembers the certificates of its clients, and its refusals.
 type Clients struct {
+	// TLSRefused is called for each client whose certificate or TLS settings were refused.  It may be nil.
+	TLSRefused func(peer net.Addr, fault string)
+
 	core.Observer
 	refusals refusals
 
@@ -52,7 +57,14 @@ func (c *Clients) ObserveConn(e core.ConnEvent) {
 var _ servedcall.HandshakeObserver = (*Clients)(nil)
 
 // ObserveRefusal implements [servedcall.HandshakeObserver].
-func (c *Clients) ObserveRefusal(err error) { c.refusals.addHandshake(err) }
+func (c *Clients) ObserveRefusal(peer net.Addr, err error) {
+	c.refusals.addHandshake(err)
+	_, hasPassedTLS := errors.AsType[*auth.Denied](err)
+	fault := reasonOf(err).fault
+	if c.TLSRefused != nil && !hasPassedTLS && fault != "" {
+		c.TLSRefused(peer, fault)
+	}
+}
 
 // ObserveCertificate implements [servedcall.HandshakeObserver].
 func (c *Clients) ObserveCertificate(certificate *x509.Certificate) (closed func()) {

@@ -244,7 +244,7 @@ func TestConditions(t *testing.T) {
 		return &x509.Certificate{Subject: pkix.Name{CommonName: "webshop"}, NotAfter: time.Now().Add(days * 24 * time.Hour)}
 	}
 	refusesAlways := func(err error) func(*fakeNode) {
-		return func(n *fakeNode) { n.eachSecond = func(*Monitor) { n.opts.Clients.ObserveRefusal(err) } }
+		return func(n *fakeNode) { n.eachSecond = func(*Monitor) { n.opts.Clients.ObserveRefusal(nil, err) } }
 	}
 	sized := func(plain, tables int) func(*fakeNode) {
 		s := conductor.Status{Object: "bank", Members: []conductor.MemberStatus{inSync}, PlainBytes: plain, TableBytes: tables, MaxTableBytes: 100 << 20}

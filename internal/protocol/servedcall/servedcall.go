@@ -29,7 +29,7 @@ func DialedAddr(ctx context.Context) net.Addr {
 // HandshakeObserver is a daemon's core.Observer that also wants to know about the credentials of clients.
 type HandshakeObserver interface {
 	// ObserveRefusal gets the error of a handshake that TLS or the daemon has refused.
-	ObserveRefusal(err error)
+	ObserveRefusal(peer net.Addr, err error)
 	// ObserveCertificate gets the certificate of a client that was admitted.  The daemon calls closed when
 	// the connection ends.
 	ObserveCertificate(certificate *x509.Certificate) (closed func())
