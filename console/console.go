@@ -28,6 +28,7 @@ func New(opts Options) *Page {
 	p := &Page{opts: opts, started: time.Now(), streams: make(chan struct{}, maxStreams)}
 	p.outcomes.table = opts.Outcomes
 	p.watch.sooner = make(chan struct{}, 1)
+	p.survey.requests = make(chan chan struct{})
 	rand.Read(p.tokens.key[:])
 	mux := http.NewServeMux()
 	for pattern, handler := range p.routes() {
@@ -85,6 +86,7 @@ func (p *Page) Run(ctx context.Context, n Node) {
 	p.running.Go(func() { p.outcomes.record(ctx) })
 	p.running.Go(func() { p.keepDrained(ctx) })
 	p.running.Go(func() { p.objects.run(ctx) })
+	p.running.Go(func() { p.runSurveys(ctx) })
 	p.pollLoop(ctx)
 	p.running.Wait()
 }

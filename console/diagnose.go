@@ -37,6 +37,7 @@ func (p *Page) diagnose(ctx context.Context, now *clusterState) *diagnosis.Statu
 		}
 	}
 	s.AddGroups(groups)
+	s.Notes = append(s.Notes, p.unenforcedNotes(ctx)...)
 	s.Conclude(rows)
 	return s
 }

@@ -107,6 +107,9 @@ type Options struct {
 	// Outcomes has the records behind the charts of services and consumer groups; nil omits the charts.
 	// Its type is internal, and package server sets it.
 	Outcomes *outcomes.Table
+	// Unenforced returns the URIs of the servers that do not confirm that they enforce the ACL, for all
+	// names; nil omits the notes about them.
+	Unenforced func(ctx context.Context) (map[string][]string, error)
 
 	// Who returns the name of the signed-in user of a request, or "".  Nil disables signing in,
 	// which makes the UI read-only.
@@ -142,6 +145,7 @@ type Page struct {
 	outcomes      outcomeHistory
 	lookups       lookups
 	objects       objects
+	survey        survey
 	tokens        tokens
 	flashMessages flashMessages
 	streams       chan struct{} // semaphore for the live event streams

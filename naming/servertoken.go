@@ -39,9 +39,9 @@ func (o *Operator) RequiredCredentials(ctx context.Context) (secret, certificate
 	return answer["secret"] == true, answer["certificate"] == true, oldNodesIfNoMethod(err)
 }
 
-// Unenforced returns the URIs of the live members that do not confirm that they enforce the ACL, by
-// group.  With an empty name it checks all groups that a call permission names.
+// Unenforced returns the URIs of the servers that do not confirm that they enforce the ACL, by group,
+// replicated object or single name.  With an empty name it checks all whose calls the rules restrict.
 func (o *Operator) Unenforced(ctx context.Context, group string) (members map[string][]string, err error) {
-	err = o.client.call(ctx, o.client.admin, "unenforced", &members, group)
+	err = o.client.call(ctx, o.client.patientAdmin, "unenforced", &members, group)
 	return members, oldNodesIfNoMethod(err)
 }

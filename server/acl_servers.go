@@ -3,18 +3,11 @@ package server
 import (
 	"context"
 	"encoding/json"
-	"errors"
-	"slices"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/acl"
-	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/client/servertoken"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/authn"
 	"github.com/pyro-cluster/pyro-cluster/internal/protocol/notrun"
 	"github.com/pyro-cluster/pyro-cluster/naming"
@@ -23,9 +16,7 @@ import (
 const (
 	voucherMessage = "verify voucher"
 	maxACLAge      = time.Second // maximum staleness of the rules sent to an object server
-	surveyTimeout  = time.Second // limit for asking members whether they enforce the ACL
-	surveyWorkers  = 64
-	maxMembers     = 10_000 // methods and attributes of one object
+	maxMembers     = 10_000      // methods and attributes of one object
 )
 
 // guardMethods returns the methods for object servers that enforce the ACL.
@@ -101,71 +92,4 @@ func (n *Node) vouch(ctx context.Context) (caller string, token func(python.URI)
 	}
 	caller = authn.Encode(ctx)
 	return caller, n.vouchers.Issue(n.raft.Load().ID(), caller)
-}
-
-// unenforced answers naming.Operator.Unenforced.
-func (n *Node) unenforced(ctx context.Context, args []any) (any, error) {
-	only, ok := args[0].(string)
-	if !ok {
-		return nil, python.TypeError.New("group must be str, not %s", python.ClassName(args[0]))
-	}
-	visible, err := n.guard.Allowed(ctx, acl.Lookup)
-	if err != nil {
-		return nil, err
-	}
-	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
-	defer cancel()
-	var mu sync.Mutex
-	var workers sync.WaitGroup
-	slots := make(chan struct{}, surveyWorkers)
-	found := map[string][]string{}
-	for g := range n.raft.Load().LocalView().Groups(only) {
-		restricted, named := n.guard.Rules().Restricts(g.Name)
-		wanted := g.Name == only || (only == "" && named)
-		if !wanted || !restricted || !visible(g.Name) {
-			continue
-		}
-		for _, m := range g.Members {
-			slots <- struct{}{}
-			workers.Go(func() {
-				defer func() { <-slots }()
-				if m.Health == fsm.Alive && !n.enforces(ctx, m.URI) {
-					mu.Lock()
-					defer mu.Unlock()
-					found[g.Name] = append(found[g.Name], m.URI)
-				}
-			})
-		}
-	}
-	workers.Wait()
-	for _, members := range found {
-		slices.Sort(members)
-	}
-	return found, nil
-}
-
-// enforces reports whether a server announces that it enforces the ACL, or takes no direct calls.
-func (n *Node) enforces(ctx context.Context, member string) bool {
-	uri, err := python.ParseURI(member)
-	if err != nil {
-		return false
-	}
-	opts := n.dial
-	opts.Serializer, opts.MaxMessageBytes = "serpent", 1<<20
-	var hasGuard atomic.Bool
-	opts.ValidateHandshake = func(greeting any) error {
-		hasGuard.Store(greeting == servertoken.Greeting)
-		return nil
-	}
-	p := core.NewProxy(uri, opts)
-	defer p.Close()
-	offered, err := p.Metadata(ctx)
-	if err != nil {
-		// An unreachable server, such as one with an expired certificate, is not reported as
-		// unguarded.  A server that denies the node by a check of its own is reported, since it may
-		// admit other callers.
-		return !errors.Is(err, core.ErrAccessDenied)
-	}
-	// A replicated object of the Python package takes calls only from the leader, which checks the ACL.
-	return hasGuard.Load() || slices.Contains(offered.Methods, "pc_set_state")
 }

@@ -29,17 +29,7 @@ writes nor linearizable reads work.`,
 				if rows == nil {
 					return noQuorum
 				}
-				s := diagnosis.Judge(rows)
-				if noQuorum == nil {
-					groups, err := c.Groups(ctx, "")
-					s.AddGroups(groups)
-					if err != nil {
-						s.AddUnchecked("Object groups", err)
-					}
-					s.Notes = append(s.Notes, diagnosis.Unenforced(ctx, c, "")...)
-				}
-				s.NoteUnchecked(rows)
-				s.Conclude(rows)
+				s := diagnosis.Assemble(ctx, c, rows, noQuorum == nil)
 				if err := g.print(cmd.OutOrStdout(), s, func(w io.Writer) { printStatus(w, s) }); err != nil || s.OK {
 					return err
 				}

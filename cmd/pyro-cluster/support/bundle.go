@@ -212,17 +212,8 @@ func (p Program) addState(b *bundle, names *naming.Client) []diagnosis.Node {
 	nodes := diagnosis.Merge(views)
 	b.addJSON("nodes.json", "the nodes, and how they see each other", func(context.Context) (any, error) { return nodes, err })
 	b.addJSON("status.json", "whether all is well, and what to do if not", func(ctx context.Context) (any, error) {
-		s := diagnosis.Judge(nodes)
-		if s.MayFail >= 0 {
-			groups, err := names.Groups(ctx, "")
-			s.AddGroups(groups)
-			if err != nil {
-				s.AddUnchecked("Object groups", err)
-			}
-		}
-		s.NoteUnchecked(nodes)
-		s.Conclude(nodes)
-		return s, err
+		hasQuorum := diagnosis.Judge(nodes).MayFail >= 0
+		return diagnosis.Assemble(ctx, names, nodes, hasQuorum), err
 	})
 	b.addJSON("names.json", "how many names there are", func(ctx context.Context) (any, error) {
 		n, err := names.Count(ctx)

@@ -1,0 +1,87 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/client/servertoken"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/tier"
+	"github.com/pyro-cluster/pyro-cluster/naming"
+)
+
+// greeter returns the URI of a server that answers each handshake in the same way.
+func greeter(t *testing.T, greeting string, refusal error) string {
+	t.Helper()
+	d, err := core.Listen("127.0.0.1:0", core.DaemonOptions{ValidateHandshake: func(context.Context, any) (any, error) { return greeting, refusal }})
+	check(t, err)
+	serveUntilEnd(t, d)
+	echo := expose.Method{Name: "echo", Func: func(context.Context, []any) (any, error) { return nil, nil }}
+	uri, err := d.Register("object", &expose.Servant{Class: "Object", Methods: []expose.Method{echo}}, expose.Options{})
+	check(t, err)
+	return uri.String()
+}
+
+// checkSurvey applies commands to a node whose rules restrict all calls, and compares the servers
+// that it cannot confirm.
+func checkSurvey(t *testing.T, want map[string][]string, commands ...fsm.Command) {
+	t.Helper()
+	cfg := single(t)
+	cfg.ACL = "rules: [{who: local, may: all}]"
+	n := startNode(t, cfg)
+	for _, c := range append(commands, registration("node", n.URI().String())) {
+		_, err := n.raft.Load().Apply(t.Context(), c)
+		check(t, err)
+	}
+	got, err := clientOf(t, n, core.ProxyOptions{}).Unenforced(t.Context(), "")
+	if err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("got %v, %v, want %v", got, err, want)
+	}
+}
+
+func registration(name, uri string) fsm.Command {
+	return fsm.Command{Kind: fsm.KindRegister, Name: name, URI: uri}
+}
+
+func TestSurveyNamesEachUnconfirmedServer(t *testing.T) {
+	t.Parallel()
+	guarded, open, failing := greeter(t, servertoken.Greeting, nil), greeter(t, "hello", nil), greeter(t, "", net.ErrClosed)
+	join := func(group, uri string) fsm.Command {
+		return fsm.Command{Kind: fsm.KindJoin, Name: group, Member: fsm.Member{ID: uri, URI: uri}}
+	}
+	replicate := func(name, definition string) fsm.Command {
+		return fsm.Command{Kind: fsm.KindPutTopic, Name: naming.ReplicatedPrefix + name, Settings: definition}
+	}
+	want := map[string][]string{"single": {open}, "failing": {failing}, "mixed": {open}, "bank": {open}, "listed": {open}}
+	checkSurvey(t, want,
+		registration("single", open), registration("failing", failing), registration("guarded", guarded),
+		registration("alias", "PYRONAME:guarded"),
+		join("mixed", open), join("mixed", guarded),
+		join("bank.members", open), replicate("bank", `{"group":"bank.members"}`),
+		replicate("listed", fmt.Sprintf(`{"members":[%q]}`, open)))
+}
+
+func TestLateAnswerIsNoConfirmation(t *testing.T) {
+	t.Parallel()
+	tier.Long(t)
+	silent, err := net.Listen("tcp", "127.0.0.1:0")
+	check(t, err)
+	defer silent.Close()
+	uri := "PYRO:x@" + silent.Addr().String()
+	checkSurvey(t, map[string][]string{"late": {uri}}, registration("late", uri), registration("guarded", greeter(t, servertoken.Greeting, nil)))
+}
+
+func TestWebUINotesUnconfirmedServers(t *testing.T) {
+	t.Parallel()
+	n := startClosedNode(t)
+	n.awaitPage("lookup", "GET /", "may bypass the ACL")
+	if page := n.client(n.user("nobody"))("GET /").body; strings.Contains(page, private) {
+		t.Errorf("the page reveals a name:\n%s", page)
+	}
+}
