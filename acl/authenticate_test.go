@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -117,15 +118,19 @@ func TestAuthenticate(t *testing.T) {
 	go open.Serve(ctx)
 	_, err = as(owner).Join(ctx, "open", openURI, naming.JoinOptions{})
 	check(err)
-	// Nothing is known about the guard of a server that cannot be reached.
+	// A server that cannot be reached has confirmed nothing, so it is named until it counts as dead.
 	unreachable := openURI
 	unreachable.Port = testport.Reserve(t)
 	_, err = as(owner).Join(ctx, "open", unreachable, naming.JoinOptions{})
 	check(err)
 	unenforced, err := as(owner).Unenforced(ctx, "open")
 	check(err)
-	if len(unenforced["open"]) != 1 {
-		t.Errorf("the ACL is said not to be enforced by %v, want the member of open", unenforced)
+	members, err := as(owner).Members(ctx, "open")
+	check(err)
+	for _, m := range members {
+		if m.Alive && !slices.Contains(unenforced["open"], m.URI) {
+			t.Errorf("the ACL is said not to be enforced by %v, want %v too", unenforced, m.URI)
+		}
 	}
 
 	nodes.Nodes()[0].Kill()
