@@ -232,3 +232,48 @@ func TestPython(t *testing.T) {
 		t.Errorf("a client as a server: got %s, %v", out, err)
 	}
 }
+
+func TestRenewKeepsTheRestOfAFile(t *testing.T) {
+	t.Parallel()
+	dir, d := newDir(t)
+	otherDir, _ := newDir(t)
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	read := func(dir, name string) string {
+		text, err := os.ReadFile(filepath.Join(dir, name))
+		check(err)
+		return string(text)
+	}
+	joe, key := read(dir, "joe.pem"), read(dir, "joe.key")
+	for _, tt := range []struct{ name, before, certificate, after string }{
+		{"key-last", "", joe, key},
+		{"ca", "# ours\n", read(dir, "ca.pem"), read(otherDir, "ca.pem")},
+		{"key-first", key, joe, ""},
+	} {
+		file := filepath.Join(dir, tt.name+".pem")
+		check(os.WriteFile(file, []byte(tt.before+tt.certificate+tt.after), 0o600))
+		check(os.Chmod(file, 0o600))
+		e, err := d.Renew(tt.name, 0)
+		check(err)
+		if read(dir, tt.name+".pem") != tt.before+string(authority.EncodeCertificate(e.Certificate))+tt.after {
+			t.Errorf("%s: more than the certificate has changed", tt.name)
+		}
+		info, err := os.Stat(file)
+		check(err)
+		if tt.name != "ca" && info.Mode().Perm() != 0o600 {
+			t.Errorf("%s has a key, and now the mode %v", tt.name, info.Mode())
+		}
+	}
+	check(os.WriteFile(filepath.Join(dir, "only-key.pem"), []byte(key), 0o600))
+	if all, err := d.List(); err != nil || len(all) != 5 {
+		t.Errorf("beside a file with only a key: got %d certificates, %v, want 5", len(all), err)
+	}
+	check(os.WriteFile(filepath.Join(dir, "damaged.pem"), []byte(key+joe[:100]), 0o600))
+	if _, err := d.List(); err == nil {
+		t.Error("a damaged certificate is passed over in silence")
+	}
+}

@@ -118,7 +118,7 @@ func (d *Dir) Issue(replace bool, requests ...Request) ([]Entry, error) {
 }
 
 // Renew reissues a certificate with the same names, uses and key, valid for lifetime from now.  Zero
-// means the lifetime of the old certificate.
+// means the lifetime of the old certificate.  Only the first certificate of the file is replaced.
 func (d *Dir) Renew(name string, lifetime time.Duration) (Entry, error) {
 	if err := checkName(name); err != nil && name != Name {
 		return Entry{}, err
@@ -128,13 +128,14 @@ func (d *Dir) Renew(name string, lifetime time.Duration) (Entry, error) {
 		return Entry{}, err
 	}
 	file := d.file(name, certSuffix)
-	old, err := readCertificate(file)
+	stored, err := readPEMFile(file)
 	if errors.Is(err, fs.ErrNotExist) {
 		return Entry{}, fmt.Errorf("%w: %s", ErrUnknown, file)
 	}
 	if err != nil {
 		return Entry{}, err
 	}
+	old := stored.certificate
 	if err := old.CheckSignatureFrom(d.cert); err != nil {
 		return Entry{}, fmt.Errorf("%s was not issued by this CA: %w", file, err)
 	}
@@ -148,7 +149,7 @@ func (d *Dir) Renew(name string, lifetime time.Duration) (Entry, error) {
 	if name == Name {
 		d.cert = c
 	}
-	return Entry{name, file, c}, write(file, EncodeCertificate(c), 0o644, os.Rename)
+	return Entry{name, file, c}, stored.replaceCertificate(c)
 }
 
 // List returns the CA's certificate, followed by the issued ones sorted by name.
@@ -165,6 +166,9 @@ func (d *Dir) List() ([]Entry, error) {
 		}
 		file := d.file(name, certSuffix)
 		c, err := readCertificate(file)
+		if errors.Is(err, errOnlyKey) {
+			continue
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -280,20 +284,4 @@ func write(file string, text []byte, mode fs.FileMode, place func(from, to strin
 		return fmt.Errorf("%s %w", file, ErrExists)
 	}
 	return err
-}
-
-func readCertificate(file string) (*x509.Certificate, error) {
-	text, err := textfile.ReadPEM(file)
-	if err != nil {
-		return nil, err
-	}
-	block, _ := pem.Decode(text)
-	if block == nil || block.Type != "CERTIFICATE" {
-		return nil, fmt.Errorf("%s has no certificate in PEM", file)
-	}
-	c, err := x509.ParseCertificate(block.Bytes)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", file, err)
-	}
-	return c, nil
 }
