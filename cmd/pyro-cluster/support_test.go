@@ -3,6 +3,7 @@ package main
 import (
 	"archive/tar"
 	"compress/gzip"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -106,5 +107,34 @@ func TestSupportBundleWithoutNodes(t *testing.T) {
 	files := unpack(t, file)
 	if len(files) != 2 || !strings.Contains(files["README.txt"], "Missing:\n  groups.json: ") || !strings.Contains(files["command.json"], "localhost:1") {
 		t.Errorf("got %q", files)
+	}
+}
+
+func TestBundleHasValidJSONAndHidesConsumerGroups(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	_, ns := startNode(t, t.TempDir())
+	rules, log := filepath.Join(dir, "rules"), filepath.Join(dir, "log")
+	writeFile(t, rules, "rules: [{who: local, may: all}]")
+	writeFile(t, log, "packers may not call:vault.close")
+	must(t, "acl", "set", rules, "--ns", ns)
+	must(t, "ns", "join", "tokens", "PYRO:Pyro.NameServer@"+ns, "--ns", ns)
+	must(t, "ns", "register", "vault", "PYRO:vault@localhost:1", "--ns", ns)
+	must(t, "events", "create", "parcels", "--ns", ns)
+	must(t, "events", "pub", "parcels", "1", "--ns", ns)
+	must(t, "events", "sub", "parcels", "--durable", "packers", "--from", "first", "--count", "1", "--ns", ns)
+	file := filepath.Join(dir, "a.tar.gz")
+	must(t, "support", "bundle", file, "--hide-names", "--log", log, "--ns", ns)
+	files := unpack(t, file)
+	for name, text := range files {
+		if strings.HasSuffix(name, ".json") && !json.Valid([]byte(text)) {
+			t.Errorf("%s is invalid: %s", name, text)
+		}
+		if strings.Contains(text, "packers") || strings.Contains(text, "vault") {
+			t.Errorf("%s has a name", name)
+		}
+	}
+	if status := files["status.json"]; !strings.Contains(status, "may bypass the ACL") {
+		t.Errorf("the status lacks the command's note: %s", status)
 	}
 }

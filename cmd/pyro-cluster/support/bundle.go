@@ -299,11 +299,34 @@ func (b *bundle) hideNames(names *naming.Client, withEvents func(ctx context.Con
 		for _, t := range topics {
 			all = append(all, t.Pattern)
 		}
+		all = append(all, b.consumerGroups(ctx, c, topics)...)
 		return err
 	})
 	slices.Sort(all)
 	b.redactor.HideNames(slices.Compact(all))
 	return err
+}
+
+// consumerGroups returns the names of the topics' consumer groups.  A user who may not read some
+// gets a warning, and still gets the bundle.
+func (b *bundle) consumerGroups(ctx context.Context, c *events.Client, topics []events.TopicInfo) (names []string) {
+	var firstErr error
+	for _, t := range topics {
+		if t.Kind != "durable" {
+			continue
+		}
+		status, err := c.TopicStatus(ctx, t.Pattern)
+		firstErr = cmp.Or(firstErr, err)
+		for _, s := range status.Subscriptions {
+			names = append(names, s.Name)
+		}
+	}
+	if firstErr != nil {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		b.missing = append(b.missing, fmt.Sprintf("--hide-names: some consumer groups may keep their names: %v", firstErr))
+	}
+	return names
 }
 
 // write writes the bundle, whose files are below a directory.
@@ -316,9 +339,7 @@ func (b *bundle) write(w io.Writer, directory string, at time.Time) error {
 	zipped := gzip.NewWriter(w)
 	archive := tar.NewWriter(zipped)
 	for _, f := range append([]file{{name: "README.txt", data: b.readme(at)}}, b.files...) {
-		if !strings.HasSuffix(f.name, ".pprof") { // a profile contains only function names
-			f.data = []byte(b.redactor.Redact(string(f.data)))
-		}
+		f.data = b.redactor.RedactFile(f.name, f.data)
 		f.data = f.data[:min(len(f.data), maxFileBytes)]
 		if err := archive.WriteHeader(&tar.Header{Name: directory + "/" + f.name, Mode: 0o600, Size: int64(len(f.data)), ModTime: at}); err != nil {
 			return err

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"runtime"
 	"runtime/pprof"
-	"strings"
 	"sync"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -69,8 +68,8 @@ func Servant(log func() []byte, settings any, metrics prometheus.Gatherer, autho
 				return nil, python.ValueError.New("there is no part %q", name)
 			}
 			text, err := part()
-			if err == nil && !strings.HasSuffix(name, ".pprof") {
-				text = []byte(NewRedactor(nil).Redact(string(text))) // secrets do not even leave the node
+			if err == nil {
+				text = NewRedactor(nil).RedactFile(name, text) // secrets do not even leave the node
 			}
 			return text, err
 		},

@@ -6,16 +6,31 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
+	"encoding/json"
 	"regexp"
 	"slices"
 	"strings"
+	"unicode"
 )
 
 // Removed replaces a secret.
 const Removed = "[removed]"
 
 // secretWords are parts of the names of settings whose values are secrets.
-const secretWords = `secret|password|passwd|passphrase|token|handshake|credential|hmac|api[_-]?key|private[_-]?key|cookie|authorization|ticket`
+const secretWords = `secret|password|passwd|passphrase|token|handshake|credential|hmac|api[_-]?key|private[_-]?key|gateway[_-]?key|(?:\$|%24)key|cookie|authorization|ticket`
+
+// The parts of the patterns for a setting and its value.
+const (
+	secretKey     = `[\w.-]*(?:` + secretWords + `)[\w.-]*`
+	doubleQuoted  = `"(?:[^"\\]|\\.)*"`
+	singleQuoted  = `'(?:[^'\\]|\\.)*'|'[^']*'`    // A backslash escapes in Python, but not in a shell.
+	escapedQuoted = `\\"(?:[^"\\]|\\[^"])*\\"`     // a string within a string
+	bytesPrefix   = `(?:bytearray\(b|[bru]{1,2})?` // Python writes b'...'
+	quotedValue   = bytesPrefix + `(?:` + escapedQuoted + `|` + doubleQuoted + `|` + singleQuoted + `)`
+	bareCharacter = `[^\s,;&}\])"']`
+	listValue     = `\[(?:` + quotedValue + `|[^\]\n])*\]` + bareCharacter + `*`
+	secretValue   = `(?:` + quotedValue + `|` + listValue + `|` + bareCharacter + `+)`
+)
 
 // secrets lists patterns that look like secrets, each with its replacement.
 var secrets = []struct {
@@ -25,15 +40,17 @@ var secrets = []struct {
 	{regexp.MustCompile(`(?s)-----BEGIN [A-Z ]*PRIVATE KEY-----.*?(?:-----END [A-Z ]*PRIVATE KEY-----|\z)`), Removed},
 	{regexp.MustCompile(`(://)[^\s/"']+@`), "${1}" + Removed + "@"}, // user and password in a URL
 	{regexp.MustCompile(`(?i)\b(bearer|basic|digest)\s+[a-z0-9._~+/=:%-]{6,}`), "${1} " + Removed},
-	{regexp.MustCompile(`\beyJ[\w-]+\.[\w-]+\.[\w-]*`), Removed}, // a JSON web token
-	{regexp.MustCompile(`(?i)([\w.-]*(?:` + secretWords + `)[\w.-]*\\?["']?\s*[=:]\s*)(?:\\"(?:[^"\\]|\\[^"])*\\"|"(?:[^"\\]|\\.)*"|'[^']*'|[^\s,;&}\])"']+)`), "${1}" + Removed},
+	{regexp.MustCompile(`\beyJ[\w-]+\.[\w-]+\.[\w-]*`), Removed},                                                                               // a JSON web token
+	{regexp.MustCompile(`(?i)(authorization(?::[ \t]*[\w-]+|=token)[ \t]+)(?:\w+=` + quotedValue + `|` + secretValue + `)`), "${1}" + Removed}, // the credentials after any scheme
+	{regexp.MustCompile(`(?i)(` + secretKey + `\\?["']?\s*[=:]\s*)` + secretValue), "${1}" + Removed},
 }
 
 // Redactor removes secrets, and optionally names, from text that leaves a cluster.
 type Redactor struct {
-	known   *strings.Replacer // removes the known secrets
-	names   map[string]string // pseudonym of each name; nil keeps the names
-	phrases *strings.Replacer // names that are not single words
+	known    *strings.Replacer // removes the known secrets
+	names    map[string]string // pseudonym of each name; nil keeps the names
+	phrases  *strings.Replacer // names that are not single words
+	maxParts int               // most parts between dots that a name has
 }
 
 // NewRedactor returns a Redactor for some known secrets.  It recognizes others by their form, or by the
@@ -66,6 +83,7 @@ func (c *Redactor) HideNames(names []string) {
 		if name == "" || strings.HasPrefix(name, "Pyro.") {
 			continue
 		}
+		c.maxParts = max(c.maxParts, strings.Count(name, ".")+1)
 		h := hmac.New(sha256.New, key)
 		h.Write([]byte(name))
 		c.names[name] = "name-" + hex.EncodeToString(h.Sum(nil)[:5])
@@ -96,6 +114,53 @@ func (c *Redactor) Redact(text string) string {
 		if hidden, ok := c.names[strings.TrimRight(w, ".")]; ok { // the name may end a sentence
 			return hidden
 		}
-		return w
+		return c.hideParts(w)
+	})
+}
+
+// hideParts replaces the names within a word with dots, such as "bank" in "bank.close".
+func (c *Redactor) hideParts(w string) string {
+	var done []string
+	for parts := strings.Split(w, "."); len(parts) > 0; {
+		text, used := c.hideFirst(parts)
+		done = append(done, text)
+		parts = parts[used:]
+	}
+	return strings.Join(done, ".")
+}
+
+// hideFirst returns the pseudonym of the longest name that parts begin with, or else the first part.
+func (c *Redactor) hideFirst(parts []string) (text string, used int) {
+	for n := min(len(parts), c.maxParts); n > 0; n-- {
+		name := strings.Join(parts[:n], ".")
+		hidden, isName := c.names[name]
+		if isName && strings.ContainsFunc(name, unicode.IsLetter) { // The name "1" must not garble addresses.
+			return hidden, n
+		}
+	}
+	return parts[0], 1
+}
+
+var (
+	jsonString = regexp.MustCompile(doubleQuoted)
+	// jsonSecret matches a secret's key with a string, a number or a flat list.
+	jsonSecret = regexp.MustCompile(`(?i)(` + secretKey + `"\s*:\s*)(?:` + doubleQuoted + `|-?\d[\d.e+-]*|\[(?:` + doubleQuoted + `|[^\[\]"])*\])`)
+)
+
+// RedactFile is [Redactor.Redact] for a file of a bundle.  It redacts JSON value by value, so that
+// the file stays valid.
+func (c *Redactor) RedactFile(name string, data []byte) []byte {
+	if strings.HasSuffix(name, ".pprof") { // A profile contains only function names.
+		return data
+	}
+	if !strings.HasSuffix(name, ".json") || !json.Valid(data) {
+		return []byte(c.Redact(string(data)))
+	}
+	data = jsonSecret.ReplaceAll(data, []byte(`${1}"`+Removed+`"`))
+	return jsonString.ReplaceAllFunc(data, func(quoted []byte) []byte {
+		var text string
+		_ = json.Unmarshal(quoted, &text)           // The whole file is valid.
+		redacted, _ := json.Marshal(c.Redact(text)) // Strings always encode.
+		return redacted
 	})
 }

@@ -23,6 +23,11 @@ func TestSecretsAreRemoved(t *testing.T) {
 		{"a key", "a\n-----BEGIN EC PRIVATE KEY-----\ngeheim\n-----END EC PRIVATE KEY-----\nb", "a\n[removed]\nb"},
 		{"a key that is cut off", "a\n-----BEGIN PRIVATE KEY-----\ngeheim\ngeheim", "a\n[removed]"},
 		{"a web token", "got eyJhbGciOi.eyJzdWIiOi.c2ln_geheim", "got [removed]"},
+		{"the gateway's key", "GET /a?$key=geheim&x=1 /a?%24key=geheim", "GET /a?$key=[removed]&x=1 /a?%24key=[removed]"},
+		{"the gateway's header", "X-Pyro-Gateway-Key: geheim", "X-Pyro-Gateway-Key: [removed]"},
+		{"another scheme", "Authorization: Token geheim\nok", "Authorization: [removed] [removed]\nok"},
+		{"bytes", `{'password': b'ge\'geheim', 'token': bytearray(b"geheim")}`, "{'password': [removed], 'token': [removed])}"},
+		{"a list of header values", `{"X-Pyro-Gateway-Key":["geheim"]}`, `{"X-Pyro-Gateway-Key":[removed]}`},
 		{"known secrets", "hello fromthefile and joe:geheim-2 and geheim-2", "hello [removed] and [removed] and [removed]"},
 	} {
 		got := c.Redact(tt.text)
@@ -44,7 +49,8 @@ func TestNamesAreHidden(t *testing.T) {
 		t.Fatalf("got %q and %q, want a substitute for each", bank, till)
 	}
 	for text, want := range map[string]string{
-		"call bank.till at PYRO:bank@h:1, a member of bank.": "call " + till + " at PYRO:" + bank + "@h:1, " + c.Redact("a") + " member of " + bank,
+		"call bank.till at PYRO:bank@h:1, a member of bank.":     "call " + till + " at PYRO:" + bank + "@h:1, " + c.Redact("a") + " member of " + bank,
+		"call:bank.close and bank.till.open in $replicated.bank": "call:" + bank + ".close and " + till + ".open in $replicated." + bank,
 		`{"bank":1}`:                         `{"` + bank + `":1}`,
 		"banks are at Pyro.NameServer":       "banks are at Pyro.NameServer",
 		"group:bank two words and prices.> ": "group:" + bank + " " + c.Redact("two words") + " and " + c.Redact("prices.>") + " ",
@@ -75,5 +81,14 @@ func TestTail(t *testing.T) {
 	}
 	if cap(tail.text) > 5*tailBytes {
 		t.Errorf("it holds %d bytes", cap(tail.text))
+	}
+}
+
+func TestJSONStaysValid(t *testing.T) {
+	t.Parallel()
+	const text = `{"tokens": {"alive": 1}, "password": "ge\"heim", "secrets": ["a]"], "token": 12, "why": "token=a\nb", "cut": "secret:"}`
+	const want = `{"tokens": {"alive": 1}, "password": "[removed]", "secrets": "[removed]", "token": "[removed]", "why": "token=[removed]\nb", "cut": "secret:"}`
+	if got := NewRedactor(nil).RedactFile("a.json", []byte(text)); string(got) != want {
+		t.Errorf("got %s, want %s", got, want)
 	}
 }
