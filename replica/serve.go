@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
@@ -87,6 +88,8 @@ func Serve(ctx context.Context, name string, object Object, opts Options) (err e
 	if opts.SaveEvery != 0 && !opts.Primary {
 		logger.Warn("Options.SaveEvery has no effect without Options.Primary: each change is saved before its reply")
 	}
+	stopWatching := watchMemory(ctx, os.DirFS("/"), logger)
+	defer stopWatching()
 	if opts.Nodes, err = findNodes(ctx, opts.ServeOptions); err != nil {
 		return err
 	}

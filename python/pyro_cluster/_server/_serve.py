@@ -34,6 +34,7 @@ from ._daemon import MAX_CONNECTIONS, Daemon
 from ._dispatch import MAX_ONEWAY, Dispatcher
 from ._expose import Interface, Operation
 from ._guard import Guard
+from ._memory import MemoryWatch
 from ._options import Options, options_among
 from ._redefinition import warn_of_redefinition
 from ._registration import GroupMember, Membership, ReplicaMember, Role, new_contract_by_variable
@@ -318,6 +319,7 @@ class Server:
             stack.callback(self._runner.close)
             if self._replica is not None:
                 stack.callback(self._replica.close)
+                stack.callback(MemoryWatch(self.name).close)
             cluster = self._cluster
             if not isinstance(cluster, Cluster):
                 cluster = stack.enter_context(shared_cluster(_config.load(cluster), DEFAULT_TIMEOUT))
