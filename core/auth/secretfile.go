@@ -98,7 +98,7 @@ func (f *secretFile) readLocked() error {
 		return fmt.Errorf("auth: secrets: %s: %w", f.path, err)
 	}
 	for _, line := range next.nameOnlyLines {
-		f.warnings.Warn(nameOnlyWarning, "file", f.path, "line", line)
+		f.warnings.Warn(nameOnlyWarning, "at", fmt.Sprintf("%s: line %d", f.path, line))
 	}
 	f.last = next
 	return nil

@@ -135,7 +135,7 @@ func TestNameWithoutSecretIsLoggedOnceAndAdmitted(t *testing.T) {
 	var log strings.Builder
 	file := saveAs(t, "", "ann:hidden\nops:\n")
 	check := mustCheck(t)(SecretFileWithLogger(file, slog.New(slog.NewTextHandler(&log, nil))))
-	for _, line := range []string{"line=2", "line=3"} {
+	for _, line := range []string{"line 2", "line 3"} {
 		for range 2 {
 			wantReason(t, line, check(t.Context(), "ops:"), "")
 		}
