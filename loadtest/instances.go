@@ -52,9 +52,14 @@ func (w *testbed) programEnv() []string {
 	env := slices.DeleteFunc(w.nodes.PyroEnv(), func(v string) bool {
 		return strings.HasPrefix(v, "PYRO_NS_HOST=") || strings.HasPrefix(v, "PYRO_NS_PORT=")
 	})
-	return append(env, "PYRO_NS_HOST="+host, "PYRO_NS_PORT="+port,
-		"PCLUSTER_NS="+strings.Join(addresses, ","), "PCLUSTER_CONTEXT=", "PCLUSTER_SECRET_FILE=",
-		"PCLUSTER_TLS_CA=", "PCLUSTER_TLS_CERT=", "PCLUSTER_TLS_KEY=", "PCLUSTER_TLS_COMMON_NAME=")
+	env = append(env, "PYRO_NS_HOST="+host, "PYRO_NS_PORT="+port, "PCLUSTER_NS="+strings.Join(addresses, ","))
+	for _, setting := range []string{"CONTEXT", "SECRET_FILE", "TLS_CA", "TLS_CERT", "TLS_KEY", "TLS_COMMON_NAME"} {
+		// A server warns of an empty variable for a guard, so only those that are set are overridden.
+		if name := "PCLUSTER_" + setting; os.Getenv(name) != "" {
+			env = append(env, name+"=")
+		}
+	}
+	return env
 }
 
 // startPrograms starts the programs in the order of --spawn.  Each is ready before the next one
