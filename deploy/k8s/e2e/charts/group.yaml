@@ -1,2 +1,12 @@
 replicas: 2
-command: [python, -c, "import bank, pyro_cluster as pc; pc.serve('group', bank.Bank())"]
+command:
+- python
+- -c
+- |
+  import pyro_cluster as pc
+
+  class Teller:
+      def deposit(self, name, amount):
+          return amount
+
+  pc.serve("group", Teller())
