@@ -125,6 +125,7 @@ def test_the_rules_for_a_replicated_object_and_a_worker_suffice(tmp_path, monkey
             order = sys.executable, "-c", "import pyro_cluster as pc; pc.connect().proxy('shop').order('tea')"
             assert "packer may not" in run(*order, env=packer).stderr
             assert run(*order, env=web).stderr == ""
+            assert "All is well" in cli("status", env=ann).stdout
             assert run(sys.executable, "-c", PACKER, env=packer).stdout == "tea 1\ntea 2\n"
         assert "requeued 1 job" in cli("events", "requeue", "parcels", "--durable", "packers", env=ann).stdout
 
