@@ -103,7 +103,7 @@ clean: ## remove what the other targets made
 
 ##@ Slower tests: the stages of .ci/run and of "make before-release"
 
-STAGES = test-race test-long test-faults test-power test-stopping test-gray test-events test-stalls api released-guides test-upgrade test-million \
+STAGES = test-race test-long test-faults test-power test-stopping test-gray test-events test-security test-stalls api released-guides test-upgrade test-million \
   test-slow-path test-pythons test-applications test-postgres test-examples test-suites test-java test-page \
   test-localhost6 test-machines test-tools test-install test-deb lint-workflows cross test-macos test-windows
 
@@ -178,6 +178,13 @@ test-gray: venv ## how often each kind of client waits for a node that is half a
 .PHONY: test-events
 test-events: venv ## what each kind of event client loses and doubles in each situation, Linux with iproute2 (EVENTS='-run TestEvents/cut -v')
 	scripts/in-memory.sh $(NAMESPACE) --net env $(GO) test -tags conformance -count=1 -timeout 20m -parallel 4 -run TestEvents ./internal/e2e/conformance -conformance.machines $(EVENTS)
+
+# Each mode has an address that is not loopback, because nodes trust loopback more.
+.PHONY: test-security
+test-security: build venv ## each procedure of docs/security.md while every kind of program runs, Linux with iproute2 (SECURITY='-k both')
+	$(GO) build -o bin/security-service ./internal/e2e/security
+	scripts/in-memory.sh $(NAMESPACE) --net sh -ec 'ip link set lo up; for n in 1 2 3; do ip address add 192.0.2.$$n dev lo; done; exec "$$@"' - \
+	  $(PYTEST) -n 3 -o faulthandler_timeout=0 python/tests/security $(SECURITY)
 
 .PHONY: test-stalls
 test-stalls: venv ## each kind of call and connection while a live server falls behind, three minutes (SEED=1 STALLS='-run /stock -v')

@@ -13,8 +13,9 @@ from pyro_cluster.testing import LocalCluster
 
 ROOT = Path(__file__).parents[2]
 
-# These tests need Wine. They run only if their folder is named, as "make test-windows" does.
-collect_ignore = ["windows"]
+# These tests need Wine, or a network of their own. They run only if their folder is named, as "make test-windows" and
+# "make test-security" do.
+collect_ignore = ["windows", "security"]
 
 os.environ.setdefault("PCLUSTER_PROGRAM", str(ROOT / "bin" / "pyro-cluster"))
 # The programs that tests start get the same path as the tests, which have theirs from pyproject.toml.
