@@ -47,7 +47,15 @@ func (n *Node) listen() error {
 	if err != nil {
 		return listenError(err, fieldHTTPPort)
 	}
-	n.httpAuth = webauth.New(webauth.Options{TLS: n.serverTLS(), Policy: n.policy, Refused: n.auditUnauthenticated, LoginFailed: n.auditHTTPLogin, Port: portOf(ln), Logger: n.log})
+	n.httpAuth = webauth.New(webauth.Options{
+		TLS:         n.serverTLS(),
+		TLSOptional: n.cfg.TLSOptional,
+		Policy:      n.policy,
+		Refused:     n.auditUnauthenticated,
+		LoginFailed: n.auditHTTPLogin,
+		Port:        portOf(ln),
+		Logger:      n.log,
+	})
 	n.http = n.httpAuth.Listen(files.Listener(ln, openfiles.HTTP, n.log))
 	return nil
 }

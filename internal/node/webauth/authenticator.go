@@ -26,6 +26,9 @@ type Options struct {
 	// TLS is the configuration of the Pyro port; nil accepts only plain connections.  Client
 	// certificates are optional here, since probes and browsers have none.
 	TLS *tls.Config
+	// TLSOptional accepts secrets over plain connections from other machines too, as the Pyro port
+	// does while a cluster migrates to TLS.
+	TLSOptional bool
 	// Policy authenticates callers, as on the Pyro port.  Those who lack a credential that it
 	// requires are strangers ([acl.Caller]).
 	Policy authn.Policy
@@ -111,6 +114,10 @@ type caller struct {
 // and certificate.
 func (a *Authenticator) caller(r *http.Request) (caller, error) {
 	secret, given := credentials(r)
+	if a.opts.Policy.Secret == nil {
+		// Clients get their secrets before the nodes require them, and must be served meanwhile.
+		secret, given = "", false
+	}
 	if !given && !mayBeForged(r) {
 		if c, ok := a.sessions.find(a.cookie(r)); ok {
 			c.Address = r.RemoteAddr
@@ -151,8 +158,9 @@ func credentials(r *http.Request) (secret string, given bool) {
 
 // authenticate applies the policy to the certificate of a request, and to a secret if one is given.
 func (a *Authenticator) authenticate(r *http.Request, secret string, given bool) (caller, error) {
+	needsTLS := a.opts.TLS != nil && !a.opts.TLSOptional && !OverLoopback(r)
 	switch {
-	case given && a.opts.TLS != nil && r.TLS == nil && !OverLoopback(r):
+	case given && needsTLS && r.TLS == nil:
 		return caller{}, errPlain
 	case given && a.opts.Policy.Secret == nil:
 		return caller{}, errDenied

@@ -114,7 +114,7 @@ func TestCredentials(t *testing.T) {
 		want          string
 	}{
 		{"open", open, nil, 200, " stranger=false local=false"}, // a browser may act for a page of somebody else
-		{"open, a secret", open, basic("joe", "geheim"), 401, "access denied"},
+		{"open, a secret", open, basic("joe", "geheim"), 200, " stranger=false local=false"},
 		{"none", closed, nil, 200, " stranger=true local=false"},
 		{"basic", closed, basic("joe", "geheim"), 200, "joe stranger=false local=false"},
 		{"bearer", closed, http.Header{"Authorization": {"Bearer joe:geheim"}}, 200, "joe stranger=false local=false"},
@@ -124,6 +124,33 @@ func TestCredentials(t *testing.T) {
 	} {
 		if status, got := get(t, newClient(t, nil), "http://"+tt.address, tt.header); status != tt.status || got != strings.TrimSpace(tt.want) {
 			t.Errorf("%s: got %d %q, want %d %q", tt.name, status, got, tt.status, tt.want)
+		}
+	}
+}
+
+func TestSecretOverRemotePlainHTTP(t *testing.T) {
+	t.Parallel()
+	closed := authn.Policy{Secret: secretOf(t, "joe:geheim")}
+	for name, tt := range map[string]struct {
+		opts Options
+		user string
+		err  error
+	}{
+		"no TLS":             {Options{Policy: closed}, "joe", nil},
+		"TLS is optional":    {Options{Policy: closed, TLS: new(tls.Config), TLSOptional: true}, "joe", nil},
+		"TLS is required":    {Options{Policy: closed, TLS: new(tls.Config)}, "", errPlain},
+		"open":               {Options{}, "", nil},
+		"open, but with TLS": {Options{TLS: new(tls.Config)}, "", nil},
+	} {
+		tt.opts.Logger = slog.New(slog.DiscardHandler)
+		a := New(tt.opts)
+		r := httptest.NewRequest(http.MethodGet, "/", nil)
+		r.SetBasicAuth("joe", "geheim")
+		if c, err := a.caller(r); c.Name != tt.user || err != tt.err {
+			t.Errorf("%s: got %q, %v, want %q, %v", name, c.Name, err, tt.user, tt.err)
+		}
+		if err := a.SignIn(httptest.NewRecorder(), r, "joe:geheim"); (err == nil) != (tt.user != "") {
+			t.Errorf("%s: signing in returned %v", name, err)
 		}
 	}
 }
