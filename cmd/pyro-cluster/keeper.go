@@ -2,10 +2,12 @@ package main
 
 import (
 	"fmt"
+	"os"
 
 	"github.com/spf13/cobra"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/authn"
 )
 
 func newKeeper(g *globals) *cobra.Command {
@@ -25,6 +27,10 @@ AnswerOptions.Keeper.`,
 			opts := core.DaemonOptions{Answers: core.AnswerOptions{Dir: args[0]}, Advertise: "localhost"}
 			if err := g.secure.protect("", &opts); err != nil {
 				return err
+			}
+			if opts.ValidateHandshake != nil {
+				machine, _ := os.Hostname() // without it, the other names still work
+				opts.ValidateHandshake = authn.OrServerToken(opts.ValidateHandshake, host, machine)
 			}
 			d, err := core.Listen(join(host, port), opts)
 			if err != nil {

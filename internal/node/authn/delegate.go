@@ -4,11 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"strings"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/auth"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/client/servertoken"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/servedcall"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -45,4 +48,32 @@ func ForServer(opts core.ProxyOptions, server python.URI) (core.ProxyOptions, er
 	}
 	opts.Handshake, opts.Credentials = nil, func(context.Context) (any, error) { return signer.TokenFor(server.String()) }
 	return opts, nil
+}
+
+// Validator is a [core.DaemonOptions].ValidateHandshake.
+type Validator = func(ctx context.Context, handshake any) (any, error)
+
+// OrServerToken extends the validator of a server that has the secrets of its clients, such as a
+// keeper.  It also admits a client whose server token is bound to the address that it has reached,
+// or to that port at one of hosts.
+func OrServerToken(validate Validator, hosts ...string) Validator {
+	check := func(ctx context.Context, token any) error {
+		_, err := validate(ctx, token)
+		return err
+	}
+	return func(ctx context.Context, handshake any) (any, error) {
+		answer, err := validate(ctx, handshake)
+		_, token := servertoken.Presented(ctx)
+		dialed, isTCP := servedcall.DialedAddr(ctx).(*net.TCPAddr)
+		if err == nil || token == "" || !isTCP {
+			return answer, err
+		}
+		for _, host := range append([]string{dialed.IP.String()}, hosts...) {
+			self := python.URI{Protocol: "PYRO", Object: core.CallInfoFrom(ctx).Object, Host: host, Port: dialed.Port}
+			if auth.ForAudience(self.String(), check)(ctx, token) == nil {
+				return defaultHandshake, nil
+			}
+		}
+		return nil, err
+	}
 }
