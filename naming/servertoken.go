@@ -7,13 +7,13 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/client/servertoken"
 )
 
-// ServerToken is a core.ProxyOptions.ServerToken that signs with this client's secret.  A group
-// proxy that resolves through the client uses it by default.
+// ServerToken is a core.ProxyOptions.ServerToken that signs with this client's secret, from its
+// Credentials or Handshake.  A group proxy that resolves through the client uses it by default.
 func (c *Client) ServerToken(server python.URI) string {
 	if own := c.opts.Proxy.ServerToken; own != nil {
 		return own(server)
 	}
-	return servertoken.FromSecret(c.opts.Proxy.Handshake)(server)
+	return servertoken.FromOptions(c.opts.Proxy)(server)
 }
 
 // Authentication is the nodes' verdict on a server token.

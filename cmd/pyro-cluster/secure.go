@@ -27,6 +27,7 @@ type security struct {
 	cert, key, ca string
 	commonName    bool
 	secretFile    string
+	log           *slog.Logger // gets the failures to read a file again; may be nil
 
 	intercept func(ctx context.Context, to python.URI, method string, run func(context.Context) error) error // wraps each call, for tracing; may be nil
 }
@@ -62,21 +63,24 @@ func (s *security) client() (core.ProxyOptions, error) {
 	if s.cert != "" && s.ca == "" {
 		return opts, usageError(errors.New("--tls-cert without --tls-ca"), "say with --tls-ca whom to trust")
 	}
-	files, err := s.clientFiles(nil)
+	files, err := s.clientFiles(s.log)
 	if err != nil {
 		return opts, err
 	}
 	opts.TLSSource = tlsSource(files)
 	secret, err := s.secret()
 	if secret != "" {
-		opts.Handshake = secret
+		source := &secretSource{path: s.secretFile, log: s.log, last: secret}
+		opts.Credentials = source.credentials
+		opts.Handshake = secret // for commands that redact the secret, or hand it to a child process
 	}
 	return opts, err
 }
 
 // withoutSecret replaces the secret, which only nodes may see, by server tokens.
 func withoutSecret(opts core.ProxyOptions) core.ProxyOptions {
-	opts.Handshake, opts.ServerToken = nil, servertoken.FromSecret(opts.Handshake)
+	opts.ServerToken = servertoken.FromOptions(opts)
+	opts.Handshake, opts.Credentials = nil, nil
 	return opts
 }
 
@@ -165,7 +169,7 @@ func (s *security) serverCredentials(clientCA string, log *slog.Logger) (files *
 
 // protect makes a daemon require the TLS and the secret that the flags name.
 func (s *security) protect(clientCA string, opts *core.DaemonOptions) error {
-	files, secret, err := s.serverCredentials(clientCA, slog.New(slog.DiscardHandler))
+	files, secret, err := s.serverCredentials(clientCA, s.log)
 	if err != nil {
 		return err
 	}

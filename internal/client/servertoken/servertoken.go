@@ -12,6 +12,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/auth"
@@ -26,6 +27,32 @@ const annotation = "PCTK"
 
 var processKey = []byte(rand.Text())
 
+// credentialsTimeout bounds the wait for a secret, since ServerToken has no context.
+const credentialsTimeout = time.Second
+
+// FromOptions is like [FromSecret], for the secret that a new connection to the nodes would send.
+func FromOptions(nodes core.ProxyOptions) func(python.URI) string {
+	return func(server python.URI) string {
+		ctx, cancel := context.WithTimeout(context.Background(), credentialsTimeout)
+		defer cancel()
+		return FromSecret(CurrentSecret(ctx, nodes))(server)
+	}
+}
+
+// CurrentSecret returns the secret that Credentials gives now, or else the one in Handshake.
+func CurrentSecret(ctx context.Context, nodes core.ProxyOptions) string {
+	if nodes.Credentials != nil {
+		handshake, err := nodes.Credentials(ctx)
+		if secret := auth.SecretOf(handshake); err == nil && isSecret(secret) {
+			return secret
+		}
+	}
+	return auth.SecretOf(nodes.Handshake)
+}
+
+// isSecret reports whether text is neither empty nor a token.
+func isSecret(text string) bool { return text != "" && !strings.HasPrefix(text, "p1:") }
+
 // FromSecret returns a [core.ProxyOptions].ServerToken that signs with the secret in a handshake
 // for the nodes.  Its result is empty if there is no secret that can sign.
 func FromSecret(handshake any) func(python.URI) string {
@@ -33,7 +60,7 @@ func FromSecret(handshake any) func(python.URI) string {
 	key := secret[strings.IndexByte(secret, ':')+1:]
 	signer := auth.Signer{Name: auth.SecretName(secret), Key: []byte(textfile.Trim(key))}
 	return func(server python.URI) string {
-		if secret == "" || strings.HasPrefix(secret, "p1:") {
+		if !isSecret(secret) {
 			return ""
 		}
 		token, err := signer.TokenFor(server.String())
