@@ -90,6 +90,7 @@ standard error.`,
 			if err != nil {
 				return err
 			}
+			g.env.warnOfDisabledGuards(cmd, cfg.Logger)
 			if g.mode == settings.Check {
 				_, err := fmt.Fprintln(cmd.OutOrStdout(), "a node can start with these settings")
 				return err

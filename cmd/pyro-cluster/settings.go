@@ -153,6 +153,10 @@ func (st settingsLoader) install(cmd *cobra.Command) {
 			if st.shows() {
 				return st.printConfig(cmd)
 			}
+			st.g.secure.log = warnings(cmd)
+			if !isServer(cmd) { // a node warns in its own log, which may be JSON
+				st.g.env.warnOfDisabledGuards(cmd, warnings(cmd))
+			}
 			if isAdminCommand(cmd) {
 				st.g.preferLocalNodes(cmd.Context())
 			}

@@ -113,6 +113,9 @@ func (p Program) serveHost(cmd *cobra.Command, name, address, clientCA string, o
 	if err != nil {
 		return errors.Join(err, d.Close())
 	}
+	if clientCA == "" {
+		warnIfNodesRequireCertificates(cmd.Context(), names, opts.Logger)
+	}
 	uri, err := d.Register(name, host.Object(), expose.Options{Intercept: guard.Intercept(name)})
 	if err != nil {
 		return errors.Join(err, d.Close())
@@ -122,6 +125,14 @@ func (p Program) serveHost(cmd *cobra.Command, name, address, clientCA string, o
 	fmt.Fprintln(cmd.OutOrStdout(), "serving", uri)
 	err = host.Run(cmd.Context(), uri)
 	return errors.Join(err, d.Close(), <-served)
+}
+
+// warnIfNodesRequireCertificates is for a host that asks for none, and so admits callers whom the
+// nodes refuse.
+func warnIfNodesRequireCertificates(ctx context.Context, names *naming.Client, log *slog.Logger) {
+	if _, required, err := names.RequiredCredentials(ctx); err == nil && required {
+		log.Warn("clients need no certificate at this host, although the nodes require one: give --tls-client-ca")
+	}
 }
 
 // runner returns the process that runs the agents of a host: this program again.

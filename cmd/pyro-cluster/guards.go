@@ -1,0 +1,94 @@
+package main
+
+import (
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+// guard is a flag without which a command runs unprotected, and shows no sign of it.
+type guard struct {
+	flag     string
+	commands []string
+	ifOff    string
+}
+
+var guards = []guard{
+	{"secret-file", []string{"server", "keeper", "agent host"}, "clients need no secret"},
+	{"tls-cert", []string{"server", "keeper", "agent host"}, "clients connect without TLS"},
+	{"tls-client-ca", []string{"server", "agent host"}, "clients need no certificate"},
+	{"tls-ca", []string{"server"}, "servers are called without TLS"},
+	{"node-cert", []string{"server"}, "other nodes need no certificate"},
+	{"acl-file", []string{"server"}, "this node installs no ACL"},
+	{"audit-log", []string{"server"}, "there is no audit log"},
+	{"gateway-key-file", []string{"server", "gateway"}, "the gateway needs no key"},
+	{"may", []string{"agent host"}, "agents may do all that their signers allow"},
+}
+
+// guardsOf returns the guards of a command whose settings are loaded.
+func guardsOf(cmd *cobra.Command) []guard {
+	name := strings.TrimPrefix(cmd.CommandPath(), cmd.Root().Name()+" ")
+	var own []guard
+	for _, g := range guards {
+		if slices.Contains(g.commands, name) {
+			own = append(own, g)
+		}
+	}
+	secret := cmd.Flags().Lookup("secret-file")
+	sendsSecret := settable(cmd, "ns") && secret != nil && flagText(secret) != ""
+	if sendsSecret {
+		own = append(own, guard{flag: "tls-ca", ifOff: "the secret is sent without TLS"})
+	}
+	return own
+}
+
+// warnOfDisabledGuards names each guard that is off although the user seems to have set it.  That
+// is no error, since a script may use an empty value to turn a guard off.
+func (e environment) warnOfDisabledGuards(cmd *cobra.Command, log *slog.Logger) {
+	for _, g := range guardsOf(cmd) {
+		f := cmd.Flags().Lookup(g.flag)
+		if flagText(f) != "" {
+			continue
+		}
+		if cause := e.whyEmpty(cmd, f); cause != "" {
+			log.Warn(g.ifOff + ", because " + cause)
+		}
+	}
+}
+
+// whyEmpty describes the attempt to set a flag that has no value.  It returns "" if there was none.
+func (e environment) whyEmpty(cmd *cobra.Command, f *pflag.Flag) string {
+	if f.Changed {
+		return fmt.Sprintf("--%s is empty (%s)", f.Name, origin(f))
+	}
+	own := variable(cmd, f.Name)
+	if value, isSet := e.variables[own]; isSet && strings.TrimSpace(value) == "" {
+		return own + " is empty"
+	}
+	for _, name := range slices.Sorted(maps.Keys(e.variables)) {
+		if name != own && e.variables[name] != "" && isMeantFor(cmd, f.Name, name) {
+			return fmt.Sprintf("this command reads %s, and not %s", own, name)
+		}
+	}
+	return ""
+}
+
+// maxTypos is the distance up to which an unknown variable counts as a misspelling.
+const maxTypos = 2
+
+// isMeantFor reports whether a variable that does not set a flag of cmd looks as if it should.
+func isMeantFor(cmd *cobra.Command, flag, name string) bool {
+	words := strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
+	lacksCommand := name == variablePrefix+words
+	if lacksCommand {
+		return true
+	}
+	isOurs := strings.HasPrefix(name, variablePrefix) || strings.HasPrefix(name, "PYRO_CLUSTER_")
+	isSimilar := isOurs && (strings.Contains(name, "_"+words) || distance(name, variable(cmd, flag)) <= maxTypos)
+	return isSimilar && !slices.Contains(variables(cmd.Root()), name)
+}
