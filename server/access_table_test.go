@@ -126,6 +126,7 @@ func methodAccess(server python.URI) map[string]map[string]accessRow {
 		"Pyro.Cluster": {
 			"nodes":    needs(authenticated),
 			"health":   needs(authenticated),
+			"metrics":  needs(authenticated),
 			"leader":   needs(authenticated),
 			"sign_in":  needs(authenticated),
 			"identify": needs(authenticated, "secret", "audience"),

@@ -126,6 +126,14 @@ func TestMetricsOfClosedNode(t *testing.T) {
 		}
 	}
 
+	for user, seesNames := range map[string]bool{"nobody": false, "lookup": true} {
+		var text string
+		check(t, n.proxy(naming.AdminID, n.user(user)).Call(t.Context(), "metrics", &text))
+		if strings.Contains(text, object) != seesNames {
+			t.Errorf("the metrics by Pyro, for %s: want names: %v", user, seesNames)
+		}
+	}
+
 	// Calls to a name that has disappeared are an outage.
 	_, err := n.admin.Remove(t.Context(), object)
 	check(t, err)

@@ -23,11 +23,14 @@ type nodeMetrics struct {
 	node     *metricsnode.Metrics
 	jobs     *monitor.JobMetrics
 	traffic  *webui.Traffic // the served and routed calls, as the web UI charts them
+
+	pseudonymous prometheus.Gatherer // registry, for callers who may not see names
 }
 
 func (n *Node) initMetrics() (err error) {
 	m := &nodeMetrics{registry: prometheus.NewRegistry(), served: &monitor.Clients{TLSRefused: n.auditTLSLogin}, traffic: webui.NewTraffic()}
 	m.jobs = monitor.NewJobMetrics(n.localView)
+	m.pseudonymous = withPseudonyms(m.registry)
 	n.metrics = m
 	if m.served.Observer, err = metrics.NewServer(m.traffic.And(m.registry), metrics.Options{}); err != nil {
 		return err

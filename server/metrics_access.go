@@ -17,6 +17,8 @@ import (
 	dto "github.com/prometheus/client_model/go"
 
 	"github.com/pyro-cluster/pyro-cluster/acl"
+	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/support"
 )
 
 // maxScrapes is the number of concurrent scrapes.  Further ones get status 503.
@@ -34,7 +36,7 @@ func (n *Node) metricsHandler() http.Handler {
 		MaxRequestsInFlight: maxScrapes,
 		EnableOpenMetrics:   true,
 	}
-	full, pseudonymous := promhttp.HandlerFor(registry, opts), promhttp.HandlerFor(withPseudonyms(registry), opts)
+	full, pseudonymous := promhttp.HandlerFor(registry, opts), promhttp.HandlerFor(n.metrics.pseudonymous, opts)
 	return promhttp.InstrumentMetricHandler(registry, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if n.maySeeMetricNames(r.Context()) {
 			full.ServeHTTP(w, r)
@@ -42,6 +44,25 @@ func (n *Node) metricsHandler() http.Handler {
 		}
 		pseudonymous.ServeHTTP(w, r)
 	}))
+}
+
+// metricsMethod returns the Pyro method that gives a caller the same text as its scrape would.
+func (n *Node) metricsMethod() expose.Method {
+	running := make(chan struct{}, maxScrapes)
+	return expose.Method{Name: "metrics", Contract: expose.ReadOnly, Func: func(ctx context.Context, _ []any) (any, error) {
+		select {
+		case running <- struct{}{}:
+			defer func() { <-running }()
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+		visible := n.metrics.pseudonymous
+		if n.maySeeMetricNames(ctx) {
+			visible = n.metrics.registry
+		}
+		text, err := support.MetricsText(visible)
+		return string(text), err
+	}}
 }
 
 // scrapeRulesTimeout bounds how long a scrape waits for a starting node to learn the ACL.

@@ -50,6 +50,7 @@ func (n *Node) serveClients(ctx context.Context, group *services) error {
 	adminServant.Methods = append(adminServant.Methods, n.drainMethods()...)
 	adminServant.Methods = append(adminServant.Methods, n.guardMethods()...)
 	adminServant.Methods = append(adminServant.Methods, n.statsMethods()...)
+	adminServant.Methods = append(adminServant.Methods, n.metricsMethod())
 	for id, servant := range map[string]*expose.Servant{
 		naming.ObjectID:    n.names.Servant(),
 		naming.AdminID:     adminServant,

@@ -36,6 +36,7 @@ type scraped struct {
 	opened, closed float64 // connections of clients
 	cpu, memory    float64 // seconds, bytes
 	methods        map[method]*counts
+	isNode         bool // whether they include a metric that only nodes have
 }
 
 // maxMetrics bounds the metrics of one server.
@@ -61,8 +62,13 @@ func scrape(ctx context.Context, c *http.Client, address string) (*scraped, erro
 	if reply.StatusCode != http.StatusOK {
 		return nil, fmt.Errorf("%s answered %s", address, reply.Status)
 	}
+	return parse(address, reply.Body)
+}
+
+// parse reads metrics in Prometheus's text format.  address is used in errors.
+func parse(address string, text io.Reader) (*scraped, error) {
 	parser := expfmt.NewTextParser(model.UTF8Validation)
-	families, err := parser.TextToMetricFamilies(io.LimitReader(reply.Body, maxMetrics))
+	families, err := parser.TextToMetricFamilies(io.LimitReader(text, maxMetrics))
 	if err != nil {
 		return nil, fmt.Errorf("metrics of %s: %w", address, err)
 	}
@@ -92,6 +98,7 @@ func read(families map[string]*dto.MetricFamily) *scraped {
 			add(s.of(method{label(m, "group"), passedOn}), m)
 		}
 	}
+	s.isNode = families["pyro_node_ready"] != nil
 	s.opened, s.closed = value(families, "pyro_server_connections_opened_total"), value(families, "pyro_server_connections_closed_total")
 	s.cpu, s.memory = value(families, "process_cpu_seconds_total"), value(families, "process_resident_memory_bytes")
 	return s

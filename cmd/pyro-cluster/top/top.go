@@ -5,7 +5,6 @@ package top
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -108,13 +107,8 @@ func (t *top) run(ctx context.Context, out io.Writer) error {
 	defer transport.CloseIdleConnections()
 	l := &poller{names: names, http: &http.Client{Transport: transport}, targets: t.targets, found: make(chan []server, 1)}
 	if t.Proxy != nil {
-		opts, err := t.Proxy()
-		if err != nil {
+		if l.proxy, err = t.Proxy(); err != nil {
 			return err
-		}
-		l.authenticated = newAuthenticated(opts)
-		if l.authenticated != nil {
-			defer l.authenticated.CloseIdleConnections()
 		}
 	}
 	defer l.finding.Wait()
@@ -220,10 +214,10 @@ const (
 
 // poller polls all servers.  It is not safe for concurrent use.
 type poller struct {
-	names         *naming.Client
-	http          *http.Client
-	authenticated *authenticated // transport for nodes; nil without credentials
-	targets       []string
+	names   *naming.Client
+	http    *http.Client
+	proxy   core.ProxyOptions // has the credentials for the nodes
+	targets []string
 
 	nodes   []server // the latest known nodes
 	found   chan []server
@@ -249,10 +243,6 @@ func (l *poller) look(ctx context.Context) ([]looked, error) {
 			all[i].server = s
 			if s.pyro != "" {
 				all[i].clients, all[i].clientsErr = l.names.Clients(ctx, s.pyro)
-			}
-			if s.address == "" {
-				all[i].err = errors.New("has no HTTP port (--http-port)")
-				return
 			}
 			all[i].scraped, all[i].err = l.scrape(ctx, s)
 		})

@@ -51,7 +51,7 @@ func Servant(log func() []byte, settings any, metrics prometheus.Gatherer, autho
 	parts := map[string]func() ([]byte, error){
 		"log.txt":        func() ([]byte, error) { return log(), nil },
 		"config.json":    func() ([]byte, error) { return json.MarshalIndent(settings, "", "  ") },
-		"metrics.txt":    func() ([]byte, error) { return metricsText(metrics) },
+		"metrics.txt":    func() ([]byte, error) { return MetricsText(metrics) },
 		"goroutines.txt": func() ([]byte, error) { return profile("goroutine", 1) },
 		"heap.pprof":     func() ([]byte, error) { return profile("heap", 0) },
 		"runtime.json":   runtimeState,
@@ -76,7 +76,8 @@ func Servant(log func() []byte, settings any, metrics prometheus.Gatherer, autho
 	}}}
 }
 
-func metricsText(g prometheus.Gatherer) ([]byte, error) {
+// MetricsText returns metrics in Prometheus's text format.
+func MetricsText(g prometheus.Gatherer) ([]byte, error) {
 	families, err := g.Gather()
 	var b bytes.Buffer
 	for _, f := range families { // partial results are better than none

@@ -107,7 +107,7 @@ func (t *Traffic) total() console.Traffic {
 // does anything.  In a small cluster they would hide the calls of the programs.
 var upkeep = map[string][]string{
 	naming.ObjectID: {"members_after", "renew", "missing_members", "report"},
-	naming.AdminID:  {"report_stats", "call_rules", "nodes", "health"},
+	naming.AdminID:  {"report_stats", "call_rules", "nodes", "health", "metrics"},
 }
 
 func isUpkeep(object, method string) bool { return slices.Contains(upkeep[object], method) }
