@@ -15,6 +15,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/auth"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/client/servertoken"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/notrun"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/servedcall"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -41,6 +43,7 @@ type authenticator struct {
 type client struct {
 	Caller
 	token, certificate bool // the credentials that the client has proved
+	uncheckedToken     bool // it sent a token while the nodes had no secrets to check it with
 }
 
 // Authenticate returns a [core.DaemonOptions].ValidateHandshake for a guard from [Follow].  It
@@ -66,6 +69,8 @@ func (g *Guard) Authenticate(ctx context.Context, self func(id string) python.UR
 			return nil, err
 		}
 		c := client{token: verdict.Verified, certificate: verdict.Forwarded || info.PeerCertificate() != nil}
+		_, token := servertoken.Presented(ctx)
+		c.uncheckedToken = !verdict.Verified && isUserToken(token)
 		c.Caller, _ = CallerFrom(ctx)
 		c.Name = cmp.Or(verdict.Name, c.Name)
 		if verdict.Forwarded {
@@ -140,6 +145,18 @@ func (a *authenticator) verify(ctx context.Context, self python.URI) (naming.Aut
 // isUserToken reports whether a token has the form that any node accepts or refuses by itself.
 func isUserToken(token string) bool {
 	return strings.HasPrefix(token, "p1:") && len(token) <= maxUserToken && utf8.ValidString(token)
+}
+
+// dismissIfUnchecked makes a client connect again if the cluster was closed after its handshake.
+// Otherwise a user with a valid secret would be denied for as long as the connection lasts.  It
+// returns the error for the present call, or nil if the client stays.  a may be nil.
+func (a *authenticator) dismissIfUnchecked(ctx context.Context) error {
+	c, _ := core.ConnValue(ctx).(client)
+	if a == nil || !c.uncheckedToken || !a.needsSecret.Load() {
+		return nil
+	}
+	servedcall.Dismiss(ctx)
+	return &notrun.Error{Err: python.ConnectionClosedError.New("the cluster now requires a secret: connect again")}
 }
 
 // withClient returns ctx with the client of its connection as the caller.  a may be nil.

@@ -71,7 +71,7 @@ func (g *Guard) Intercept(object string) func(ctx context.Context, member string
 		}
 		called := cmp.Or(servedname.From(ctx), object)
 		if err := g.CheckCall(g.clients.Load().withClient(ctx), called, member); err != nil {
-			return err
+			return cmp.Or(g.clients.Load().dismissIfUnchecked(ctx), err)
 		}
 		return run(ctx)
 	}

@@ -171,6 +171,11 @@ func (c *servedCall) Value(key any) any {
 			return nil
 		}
 		return c.conn.raw.LocalAddr()
+	case servedcall.DismissKey:
+		if c.conn == nil {
+			return nil
+		}
+		return c.conn.dismiss
 	case batchIndexKey:
 		return nil
 	case callIDKey:

@@ -118,7 +118,7 @@ func (c *directCall) Value(key any) any {
 	switch key.(type) {
 	case servedCallKey:
 		return c.served()
-	case callid.ContextKey, batchIndexKey, notrun.CallerKey, servedcall.OnewayKey, servedcall.DialedAddrKey:
+	case callid.ContextKey, batchIndexKey, notrun.CallerKey, servedcall.OnewayKey, servedcall.DialedAddrKey, servedcall.DismissKey:
 		return c.served().Value(key)
 	case callIDKey:
 		return c.conn.cache.Name(c.number)

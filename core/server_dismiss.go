@@ -43,6 +43,15 @@ func (d *Daemon) dismiss(selects func(*serverConn) bool) (areGone func() bool) {
 	}
 }
 
+// dismiss drains this connection alone.
+func (c *serverConn) dismiss() {
+	c.daemon.mu.Lock()
+	defer c.daemon.mu.Unlock()
+	if _, isOpen := c.daemon.conns[c]; isOpen && !c.dismissed.Swap(true) {
+		c.beginDrainLocked()
+	}
+}
+
 // isDraining reports whether the daemon is shutting down, or has dismissed this connection.
 func (c *serverConn) isDraining() bool { return c.daemon.draining.Load() || c.dismissed.Load() }
 

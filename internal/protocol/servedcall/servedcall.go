@@ -26,6 +26,16 @@ func DialedAddr(ctx context.Context) net.Addr {
 	return addr
 }
 
+// DismissKey is the context key of the func() that [Dismiss] calls.
+type DismissKey struct{}
+
+// Dismiss drains the connection of a served call, so that its client makes a new one.
+func Dismiss(ctx context.Context) {
+	if dismiss, ok := ctx.Value(DismissKey{}).(func()); ok {
+		dismiss()
+	}
+}
+
 // HandshakeObserver is a daemon's core.Observer that also wants to know about the credentials of clients.
 type HandshakeObserver interface {
 	// ObserveRefusal gets the error of a handshake that TLS or the daemon has refused.

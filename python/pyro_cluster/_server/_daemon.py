@@ -331,6 +331,11 @@ class Daemon:
         except errors.MessageTooLargeError as error:
             self._refuse(connection, request, error)
         else:
+            if connection.has_unchecked_token and (guard := self._dispatcher.guard) and guard.requires_secret():
+                # The cluster was closed after the handshake. On this connection a valid user would stay denied.
+                reason = errors.ConnectionClosedError("the cluster now requires a secret: connect again")
+                self._refuse(connection, request, reason)
+                return False
             if oneway:
                 self._dispatcher.dispatch(connection, request)
             elif self._activity.is_draining and connection not in self._iterators.readers():

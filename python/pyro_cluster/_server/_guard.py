@@ -91,6 +91,9 @@ class Guard:
         self._closed = True
         REACTOR.cancel(self._poll)
 
+    def requires_secret(self) -> bool:
+        return bool(self._policy.answer["secret"])
+
     def allows(self, caller: Identity, member: str) -> bool:
         return not self._policy.denials(caller)[member]
 
@@ -122,6 +125,7 @@ class Guard:
         answer = self._verify(annotation.decode(), f"PYRO:{target}@{self.location}")
         if answer["forwarded"]:
             return Identity(answer["name"] or None, answer["local"], token=True, certificate=True)
+        connection.has_unchecked_token = not answer["verified"] and annotation.partition(b" ")[2].startswith(b"p1:")
         return Identity(answer["name"] or name, local, token=answer["verified"], certificate=bool(certificate))
 
     def _verify(self, annotation: str, audience: str) -> dict[str, Any]:

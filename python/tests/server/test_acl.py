@@ -15,6 +15,7 @@ from pyro_cluster._server._context import Identity
 from pyro_cluster._server._guard import Guard
 from pyro_cluster._settings._token import server_token
 from pyro_cluster.testing import LocalCluster
+from waiting import wait_until
 
 ANN, JOE, SHOP, SHARED = "ann:" + "a" * 16, "joe:" + "j" * 16, "shop:" + "s" * 16, "u" * 16
 RULES = """rules:
@@ -266,3 +267,21 @@ def test_who_is_local(source, dialed, local):
     )
     guard = Guard.__new__(Guard)  # a client without a token needs no node
     assert guard.authenticate(connection, "shop", b"").local is local
+
+
+@pytest.mark.long
+def test_a_client_with_a_secret_outlasts_the_closing_of_the_cluster(tmp_path, connect):
+    config, secrets = tmp_path / "node.yaml", tmp_path / "secrets"
+    config.write_text("log-level: info")
+    secrets.write_text(f"{JOE}\n{SHOP}")
+    with (
+        LocalCluster(1, ["--config", str(config)]) as nodes,
+        serving(nodes, "shop"),
+        connect(nodes.address, secret=JOE, timeout=60) as cluster,
+    ):
+        shop = cluster.proxy("shop")
+        assert shop.who() is None
+        config.write_text(f"secret-file: {secrets}")
+        nodes.kill(0)
+        nodes.start(0)
+        wait_until(lambda: shop.who() == "joe")
