@@ -11,10 +11,10 @@ import (
 
 // The variables.  The Python package reads all of them.
 const (
-	ACL        = prefix + "ACL"
-	Advertise  = prefix + "ADVERTISE"
-	ClientCert = prefix + "CLIENT_CERT"
-	HTTPPort   = prefix + "HTTP_PORT"
+	ACL        = "PCLUSTER_SERVE_ACL"
+	Advertise  = "PCLUSTER_SERVE_ADVERTISE"
+	ClientCert = "PCLUSTER_SERVE_CLIENT_CERT"
+	HTTPPort   = "PCLUSTER_SERVE_HTTP_PORT"
 
 	// PodIP is the address of the pod, which its manifest takes from status.podIP.
 	PodIP = "POD_IP"
@@ -32,7 +32,8 @@ func Names() []string { return []string{ACL, Advertise, ClientCert, HTTPPort} }
 func Unknown() (names []string) {
 	for _, entry := range os.Environ() {
 		name, _, _ := strings.Cut(entry, "=")
-		looksLikeOurs := strings.HasPrefix(name, prefix) || name == "PCLUSTER_SERVER_ACL" || name == "PCLUSTER_ACL"
+		isMeantForACL := strings.HasPrefix(name, "PCLUSTER_") && strings.HasSuffix(name, "_ACL")
+		looksLikeOurs := strings.HasPrefix(name, prefix) || isMeantForACL
 		if looksLikeOurs && !slices.Contains(Names(), name) {
 			names = append(names, name)
 		}
