@@ -79,11 +79,6 @@ def program_checks(fleet: Fleet) -> Iterator[tuple[str, Check]]:
 
         return check
 
-    def is_connected(program: str) -> bool:
-        nodes = {f"{fleet.host}:{port}" for port in NODES.values()}
-        owner = f"pid={fleet.processes[program].pid},"
-        return any(peer in nodes and owner in str(process) for _, peer, *process in fleet.connections())
-
     for name in OBJECTS:
         for client in ("stock-client", "blocking-client", "asyncio-client"):
             ask = partial(fleet.processes[client].stdin.write, f"{name} {word}{name}\n".encode())
@@ -101,8 +96,24 @@ def program_checks(fleet: Fleet) -> Iterator[tuple[str, Check]]:
     yield "top shows names", prints("top", "python.stock", routed_call)
 
     members = [f"{name}-{member}" for name in (*OBJECTS, "sidecar") if name != "python.stock" for member in (0, 1)]
-    for program in (*members, "lease", "elect", "agent-host"):
-        yield f"{program} is connected to a node", partial(is_connected, program)
+    yield "the nodes admit the holders of leases", are_admitted(fleet, {*members, "lease", "elect", "agent-host"})
+
+
+def are_admitted(fleet: Fleet, programs: set[str]) -> Check:
+    """Check that each program has the same connection to a node twice in a row. A refused one does not last."""
+    nodes = {f"{fleet.host}:{port}" for port in NODES.values()}
+    previous = set()
+
+    def check() -> bool:
+        nonlocal previous, programs
+        present = fleet.connections()
+        owners = str([process for _, peer, *process in present & previous if peer in nodes])
+        previous = present
+        programs = {name for name in programs if f"pid={fleet.processes[name].pid}," not in owners}
+        assert not programs, programs
+        return True
+
+    return check
 
 
 def calls_by_http(visitor: Visitor, port: int, name: str) -> bool:

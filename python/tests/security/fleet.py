@@ -66,6 +66,7 @@ class Command:
         executable, *args = shlex.split(self.line)
         env = {name: value for name, value in os.environ.items() if not name.startswith(("PCLUSTER_", "PYRO_"))}
         env |= {"XDG_CONFIG_HOME": os.getcwd(), "XDG_CACHE_HOME": os.getcwd(), "TERM": "xterm"}
+        env.pop("PYTHONDONTWRITEBYTECODE", None)  # Compiling the package for each of the many starts would be slow.
         return subprocess.Popen(EXECUTABLES[executable] + args, env=env | self.env, bufsize=0, **streams)
 
 
@@ -174,10 +175,11 @@ class Fleet:
                 language, kind = name.split(".")
                 address = f"{self.host}:{port + member}"
                 env = self.server(switch)
+                has_direct_callers = name != "python.replicated"
                 if kind == "stock":
                     commands[f"sidecar-{member}"] = Command(f"pyro-cluster sidecar {name} PYRO:{name}@{address}", env)
                     env = self.stock(switch)
-                elif not self.mutual and switch in self.done:
+                elif has_direct_callers and not self.mutual and switch in self.done:
                     env["PCLUSTER_SERVE_CLIENT_CERT"] = "optional"
                 commands[f"{name}-{member}"] = Command(f"{language} {kind} {name} {address}", env)
 

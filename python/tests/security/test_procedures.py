@@ -59,6 +59,13 @@ def try_to_join_with_the_stolen_key(fleet: Fleet) -> None:
     fleet.stop("thief")
 
 
+def start_an_agent_host_without_a_client_ca(fleet: Fleet) -> None:
+    line = f"pyro-cluster agent host careless --signers signer.pub --host {fleet.host}"
+    fleet.start("careless", Command(line, fleet.server(Change.DIRECT_TLS)))
+    wait_until(lambda: "although the nodes require one" in output("careless"))
+    fleet.stop("careless")
+
+
 def trust_both_cas(fleet: Fleet) -> None:
     shutil.copytree("pki", "previous")
     fleet.create_ca("next", "pyro-cluster:node:2")
@@ -101,6 +108,7 @@ ENABLE_TLS = [
 ROTATE_SECRET = [add_the_new_secret, make_the_secret_unreadable, give_out_the_new_secret, remove_the_old_secret]
 REPLACE_NODE_KEY = [give_the_nodes_new_keys, Change.NODE_URI, try_to_join_with_the_stolen_key]
 REPLACE_CA = [trust_both_cas, copy_a_certificate_without_its_key, give_out_the_new_certificates, remove_the_old_ca]
+FORGET_A_FLAG = [start_an_agent_host_without_a_client_ca]
 
 CHANGE_CERTIFICATES = [renew_certificates, *REPLACE_NODE_KEY, *REPLACE_CA]
 CHANGE_SECRETS = [*ROTATE_SECRET, remove_a_user]
@@ -110,7 +118,7 @@ CHANGE_SECRETS = [*ROTATE_SECRET, remove_a_user]
     ("host", "mutual", "steps"),
     [
         pytest.param("192.0.2.1", False, CLOSE + ENABLE_TLS + CHANGE_CERTIFICATES + CHANGE_SECRETS, id="secrets"),
-        pytest.param("192.0.2.2", True, ENABLE_TLS + CHANGE_CERTIFICATES, id="mtls"),
+        pytest.param("192.0.2.2", True, ENABLE_TLS + FORGET_A_FLAG + CHANGE_CERTIFICATES, id="mtls"),
         pytest.param("192.0.2.3", True, ENABLE_TLS + CLOSE + CHANGE_CERTIFICATES + CHANGE_SECRETS, id="both"),
     ],
 )
