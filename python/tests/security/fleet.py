@@ -132,9 +132,13 @@ class Fleet:
 
     def reset_connections(self) -> None:
         """Break each connection among the programs, so that all have to present their credentials again."""
-        before = self.connections()
-        self.connections("--kill")
-        assert not before & self.connections(), "ss --kill needs a kernel with CONFIG_INET_DIAG_DESTROY"
+        survivors = self.connections()
+        for _ in range(10):  # One pass can miss a socket while others come and go.
+            self.connections("--kill")
+            survivors &= self.connections()
+            if not survivors:
+                return
+        raise AssertionError(f"ss --kill, which needs CONFIG_INET_DIAG_DESTROY in the kernel, has left {survivors}")
 
     def connections(self, *flags: str) -> set[tuple[str, ...]]:
         """Return the local address, the peer and the process of each connection."""
