@@ -47,12 +47,13 @@ func (n *Node) surveyAll(ctx context.Context) (map[string][]string, error) {
 }
 
 // survey returns the servers that do not confirm that they enforce the ACL, for each wanted name
-// whose calls the rules restrict.
+// whose calls the rules or the secrets restrict.
 func (n *Node) survey(ctx context.Context, isWanted func(name string) bool) map[string][]string {
 	rules := n.guard.Rules()
+	requiresSecret := n.policy.Secret != nil
 	servers := objectServers(n.raft.Load().LocalView(), func(name string) bool {
 		restricted, _ := rules.Restricts(name)
-		return restricted && isWanted(name)
+		return (restricted || requiresSecret) && isWanted(name)
 	})
 	confirmed := map[python.URI]*atomic.Bool{} // A server with several names is asked once.
 	for _, uris := range servers {
@@ -118,7 +119,7 @@ func (n *Node) confirms(ctx context.Context, uri python.URI) bool {
 func objectServers(v *fsm.View, isWanted func(name string) bool) map[string][]python.URI {
 	isNode := map[string]bool{}
 	for _, node := range v.Nodes() {
-		isNode[node.PyroAddress] = !node.Removed
+		isNode[node.PyroAddress] = true
 	}
 	servers := map[string][]python.URI{}
 	add := func(name string, texts ...string) {

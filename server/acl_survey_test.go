@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/auth"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/client/servertoken"
@@ -83,5 +84,22 @@ func TestWebUINotesUnconfirmedServers(t *testing.T) {
 	n.awaitPage("lookup", "GET /", "may bypass the ACL")
 	if page := n.client(n.user("nobody"))("GET /").body; strings.Contains(page, private) {
 		t.Errorf("the page reveals a name:\n%s", page)
+	}
+}
+
+// Without an ACL, a server that checks nothing still serves those whom the nodes refuse.
+func TestSurveyOfClusterWithOnlySecrets(t *testing.T) {
+	t.Parallel()
+	const secret = "ann:0123456789abcdef"
+	cfg := single(t)
+	var err error
+	cfg.Secret, err = auth.Secret(secret)
+	check(t, err)
+	n := startNode(t, cfg)
+	_, err = n.raft.Load().Apply(t.Context(), registration("bank", greeter(t, "hello", nil)))
+	check(t, err)
+	got, err := clientOf(t, n, core.ProxyOptions{Handshake: secret}).Unenforced(t.Context(), "")
+	if err != nil || len(got["bank"]) != 1 {
+		t.Errorf("got %v, %v, want the bank's server", got, err)
 	}
 }

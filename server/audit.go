@@ -51,10 +51,8 @@ func (n *Node) auditUnauthenticated(r *http.Request) {
 	n.auditDecision(c, "http", r.URL.Path[:min(len(r.URL.Path), maxPath)], acl.Decision{})
 }
 
-type handshakeCheck = func(ctx context.Context, handshake any) (any, error)
-
 // auditPyroLogins records the handshakes that check refuses.
-func (n *Node) auditPyroLogins(check handshakeCheck) handshakeCheck {
+func (n *Node) auditPyroLogins(check authn.Validator) authn.Validator {
 	return func(ctx context.Context, handshake any) (any, error) {
 		greeting, err := check(ctx, handshake)
 		if err != nil {

@@ -142,3 +142,16 @@ func TestMetricsOfClosedNode(t *testing.T) {
 		t.Errorf("got no %s", want)
 	}
 }
+
+func TestMetricsMethodObeysACLOfOpenCluster(t *testing.T) {
+	t.Parallel()
+	cfg := single(t)
+	cfg.ACL = "rules: [{who: ann, may: all}]"
+	uri := startNode(t, cfg).URI()
+	uri.Object = naming.AdminID
+	node := core.NewProxy(uri, core.ProxyOptions{})
+	defer node.Close()
+	if err := node.Call(t.Context(), "metrics", nil); err == nil || !strings.Contains(err.Error(), "needs lookup") {
+		t.Errorf("got %v, want a refusal", err)
+	}
+}

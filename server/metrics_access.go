@@ -18,6 +18,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/acl"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/support"
 )
 
@@ -38,7 +39,8 @@ func (n *Node) metricsHandler() http.Handler {
 	}
 	full, pseudonymous := promhttp.HandlerFor(registry, opts), promhttp.HandlerFor(n.metrics.pseudonymous, opts)
 	return promhttp.InstrumentMetricHandler(registry, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if n.maySeeMetricNames(r.Context()) {
+		// In an open cluster, a scraper has no way to identify itself.
+		if !n.policy.Closed() || n.maySeeMetricNames(r.Context()) {
 			full.ServeHTTP(w, r)
 			return
 		}
@@ -59,6 +61,9 @@ func (n *Node) metricsMethod() expose.Method {
 		visible := n.metrics.pseudonymous
 		if n.maySeeMetricNames(ctx) {
 			visible = n.metrics.registry
+		} else if !n.policy.Closed() {
+			// A scrape would show all names, but this caller may be unable to reach the HTTP port.
+			return nil, python.PermissionError.New("in an open cluster, metrics() needs lookup for all names")
 		}
 		text, err := support.MetricsText(visible)
 		return string(text), err
@@ -69,9 +74,6 @@ func (n *Node) metricsMethod() expose.Method {
 const scrapeRulesTimeout = time.Second
 
 func (n *Node) maySeeMetricNames(ctx context.Context) bool {
-	if !n.policy.Closed() {
-		return true // a scraper has no way to identify itself
-	}
 	if c, _ := acl.CallerFrom(ctx); c.Stranger {
 		return false
 	}

@@ -2,6 +2,7 @@ package audit
 
 import (
 	"sync"
+	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
@@ -51,24 +52,19 @@ func (f *Follower) flushLocked() {
 	f.waiting = f.waiting[:0]
 }
 
-// enter prepares the log for the next change of a cluster.  It forgets the revision of another
-// cluster, up to which all changes would be skipped as replays.
+// enter prepares the log for the next change of a cluster.  Changes up to the log's revision are
+// skipped as replays, so it forgets a revision that belongs to another history.
 func (l *Log) enter(cluster string, next *fsm.Change) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.cluster == cluster {
-		return
+	isOtherCluster := l.cluster != "" && l.cluster != cluster
+	// Only the time tells if the lines name no cluster, as those of release 0.7, or if the data
+	// directory was put back from a copy.  A wrong clock can thus record a change twice.
+	reusesRevision := next.Revision <= l.revision && time.Unix(0, next.Time).After(l.lastWritten)
+	if isOtherCluster || reusesRevision {
+		l.revision = max(next.Revision, 1) - 1
 	}
-	if l.cluster == "" {
-		// The lines of release 0.7 name no cluster.  Their revision holds until a change is
-		// certainly new, because it has a higher one or was made after this start.
-		if next.Revision > l.revision {
-			l.cluster = cluster
-			return
-		}
-		if next.Time <= l.opened.UnixNano() {
-			return
-		}
+	if next.Revision > l.revision {
+		l.cluster = cluster
 	}
-	l.cluster, l.revision = cluster, 0
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/acl"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
@@ -46,6 +47,27 @@ func TestFailedLoginsAreBoundedAndHideNoRefusal(t *testing.T) {
 			if got := strings.Count(text, part); got != want {
 				t.Errorf("%s is there %d times, want %d", part, got, want)
 			}
+		}
+	})
+}
+
+// A data directory that was put back from a copy has the cluster's id, and uses revisions again.
+func TestLaterChangeIsNoReplay(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		path := filepath.Join(t.TempDir(), "audit")
+		start := func(made time.Time) {
+			time.Sleep(time.Hour)
+			f := Follower{Log: open(t, path), ClusterID: func() string { return "same" }}
+			f.Changed([]fsm.Change{{Kind: fsm.ChangeNameRemoved, Name: "payroll", Revision: 10, Time: made.UnixNano()}})
+			closeLog(t, f.Log)
+		}
+		first := time.Now()
+		start(first)
+		start(first)
+		start(time.Now().Add(time.Minute))
+		if got := strings.Count(string(read(t, path)), "payroll"); got != 2 {
+			t.Errorf("got %d lines, want the two changes without the replay", got)
 		}
 	})
 }

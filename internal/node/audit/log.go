@@ -74,12 +74,12 @@ const (
 //
 // If a program such as logrotate moves the file away, the log continues the chain in a new file.
 type Log struct {
-	path   string
-	opened time.Time
-	log    *slog.Logger
-	wake   chan struct{}
-	done   chan struct{}
-	wait   sync.WaitGroup
+	path        string
+	lastWritten time.Time // of the file's last line before this start
+	log         *slog.Logger
+	wake        chan struct{}
+	done        chan struct{}
+	wait        sync.WaitGroup
 
 	mu       sync.Mutex // guards what follows
 	queue    []Record
@@ -98,7 +98,7 @@ type Log struct {
 // Open opens or creates a log.  It truncates a torn last line, and records that.  The caller closes the
 // log.
 func Open(path string, log *slog.Logger) (*Log, error) {
-	l := &Log{path: path, opened: time.Now(), limited: map[string]int{}, log: log, wake: make(chan struct{}, 1), done: make(chan struct{})}
+	l := &Log{path: path, limited: map[string]int{}, log: log, wake: make(chan struct{}, 1), done: make(chan struct{})}
 	if err := l.open(); err != nil {
 		return nil, fmt.Errorf("audit log: %w", err)
 	}
@@ -107,7 +107,7 @@ func Open(path string, log *slog.Logger) (*Log, error) {
 		l.file.Close()
 		return nil, fmt.Errorf("audit log: %s: %w", path, err)
 	}
-	l.revision, l.cluster = last.Revision, last.Cluster
+	l.revision, l.cluster, l.lastWritten = last.Revision, last.Cluster, last.Time
 	started := Record{Event: "started"}
 	if torn > 0 {
 		started.Reason = fmt.Sprintf("the last %d bytes were no whole line, and are gone", torn)

@@ -23,26 +23,54 @@ const secretWords = `secret|password|passwd|passphrase|token|handshake|credentia
 const (
 	secretKey     = `[\w.-]*(?:` + secretWords + `)[\w.-]*`
 	doubleQuoted  = `"(?:[^"\\]|\\.)*"`
-	singleQuoted  = `'(?:[^'\\]|\\.)*'|'[^']*'`    // A backslash escapes in Python, but not in a shell.
+	singleQuoted  = `'(?:[^'\\]|\\.)*'|'[^']*'`
 	escapedQuoted = `\\"(?:[^"\\]|\\[^"])*\\"`     // a string within a string
 	bytesPrefix   = `(?:bytearray\(b|[bru]{1,2})?` // Python writes b'...'
 	quotedValue   = bytesPrefix + `(?:` + escapedQuoted + `|` + doubleQuoted + `|` + singleQuoted + `)`
 	bareCharacter = `[^\s,;&}\])"']`
 	listValue     = `\[(?:` + quotedValue + `|[^\]\n])*\]` + bareCharacter + `*`
-	secretValue   = `(?:` + quotedValue + `|` + listValue + `|` + bareCharacter + `+)`
+	tupleOrCall   = `\w*\((?:` + quotedValue + `|[^)\n])*\)`
+	dictValue     = `\{(?:` + quotedValue + `|[^}\n])*\}`
+	secretValue   = `(?:` + quotedValue + `|` + listValue + `|` + tupleOrCall + `|` + dictValue + `|` + bareCharacter + `+)`
+	assignment    = secretKey + `\\?["']?\s*[=:]\s*`
 )
 
-// secrets lists patterns that look like secrets, each with its replacement.
-var secrets = []struct {
-	pattern *regexp.Regexp
-	stays   string
-}{
-	{regexp.MustCompile(`(?s)-----BEGIN [A-Z ]*PRIVATE KEY-----.*?(?:-----END [A-Z ]*PRIVATE KEY-----|\z)`), Removed},
-	{regexp.MustCompile(`(://)[^\s/"']+@`), "${1}" + Removed + "@"}, // user and password in a URL
-	{regexp.MustCompile(`(?i)\b(bearer|basic|digest)\s+[a-z0-9._~+/=:%-]{6,}`), "${1} " + Removed},
-	{regexp.MustCompile(`\beyJ[\w-]+\.[\w-]+\.[\w-]*`), Removed},                                                                               // a JSON web token
-	{regexp.MustCompile(`(?i)(authorization(?::[ \t]*[\w-]+|=token)[ \t]+)(?:\w+=` + quotedValue + `|` + secretValue + `)`), "${1}" + Removed}, // the credentials after any scheme
-	{regexp.MustCompile(`(?i)(` + secretKey + `\\?["']?\s*[=:]\s*)` + secretValue), "${1}" + Removed},
+// secrets are patterns whose first group looks like a secret.
+var secrets = []*regexp.Regexp{
+	regexp.MustCompile(`(?s)(-----BEGIN [A-Z ]*PRIVATE KEY-----.*?(?:-----END [A-Z ]*PRIVATE KEY-----|\z))`),
+	regexp.MustCompile(`://([^\s/"']+)@`), // user and password in a URL
+	regexp.MustCompile(`(?i)\b(?:bearer|basic|digest)\s+([a-z0-9._~+/=:%-]{6,})`),
+	regexp.MustCompile(`\b(eyJ[\w-]+\.[\w-]+\.[\w-]*)`), // a JSON web token
+	regexp.MustCompile(`(?i)authorization(?::[ \t]*[\w-]+|=token)[ \t]+(\w+=` + quotedValue + `|` + secretValue + `)`),
+	regexp.MustCompile(`(?i)` + assignment + `(` + secretValue + `)`),
+	// A backslash escapes a quote in Python, but not in a shell.
+	regexp.MustCompile(`(?i)` + assignment + `('[^']*')`),
+	// A header as a pair.
+	regexp.MustCompile(`(?i)\(b?["']` + secretKey + `["'], *(` + quotedValue + `)`),
+	// A flag, but none such as --secret-file, which the node's own advice mentions.
+	regexp.MustCompile(`(?i)--[\w-]*(?:` + secretWords + `) +(` + secretValue + `)`),
+}
+
+// removeSecrets lets each pattern see the original text.  Otherwise one could remove the key by
+// which another recognizes a secret.
+func removeSecrets(text string) string {
+	type span struct{ start, end int }
+	var found []span
+	for _, pattern := range secrets {
+		for _, match := range pattern.FindAllStringSubmatchIndex(text, -1) {
+			found = append(found, span{match[2], match[3]})
+		}
+	}
+	slices.SortFunc(found, func(a, b span) int { return cmp.Compare(a.start, b.start) })
+	var kept strings.Builder
+	done := 0
+	for _, s := range found {
+		if s.start >= done {
+			kept.WriteString(text[done:s.start] + Removed)
+		}
+		done = max(done, s.end)
+	}
+	return kept.String() + text[done:]
 }
 
 // Redactor removes secrets, and optionally names, from text that leaves a cluster.
@@ -100,10 +128,7 @@ var word = regexp.MustCompile(`[\p{L}\p{N}_.$-]+`)
 
 // Redact returns a text without secrets, and without names if they are to be hidden.
 func (c *Redactor) Redact(text string) string {
-	text = c.known.Replace(text)
-	for _, s := range secrets {
-		text = s.pattern.ReplaceAllString(text, s.stays)
-	}
+	text = removeSecrets(c.known.Replace(text))
 	if c.names == nil {
 		return text
 	}

@@ -40,6 +40,24 @@ func TestSecretsAreRemoved(t *testing.T) {
 	}
 }
 
+func TestNoFormKeepsItsSecret(t *testing.T) {
+	t.Parallel()
+	for _, text := range []string{
+		`password='C:\dir\' token='geheim'`,
+		"authorization: failed password: geheim",
+		"authorization: denied token = geheim",
+		"handshake=('joe', 'geheim')",
+		"handshake={'user': 'joe', 'key': 'geheim'}",
+		"password=SecretStr('geheim')",
+		"[(b'x-pyro-gateway-key', b'geheim')]",
+		"pyro5-httpgateway --gatewaykey geheim",
+	} {
+		if got := NewRedactor(nil).Redact(text + "\nnext line"); strings.Contains(got, "geheim") || !strings.HasSuffix(got, "\nnext line") {
+			t.Errorf("%s: got %q", text, got)
+		}
+	}
+}
+
 func TestNamesAreHidden(t *testing.T) {
 	t.Parallel()
 	c := NewRedactor(nil)

@@ -75,7 +75,7 @@ class Options:
             source, value = _variables.CLIENT_CERT, _variables.client_cert()
         if value not in ("required", "optional"):
             raise ValueError(f"{source} is {value!r}: want required or optional")
-        if value == "optional" and not self.acl:
+        if value == "optional" and not (self.acl or self.replicated):
             raise ValueError(
                 f"{source} is 'optional', which needs acl=True or {_variables.ACL}=true: "
                 "nothing else would check a client without a certificate"

@@ -91,3 +91,8 @@ def test_bad_settings(monkeypatch, value, problem):
     with pytest.raises(ValueError, match=f"PCLUSTER_SERVE_CLIENT_CERT is '{value}'.*{problem}"):
         pc.Server("bank", Bank())
     pc.Server("bank", Bank(), client_cert="required")
+
+
+def test_replica_needs_no_acl_for_the_variable(monkeypatch):
+    monkeypatch.setenv("PCLUSTER_SERVE_CLIENT_CERT", "optional")
+    assert not pc.Server("bank", Bank(), replicated=True)._options.is_client_cert_optional
