@@ -127,6 +127,10 @@ func TestChartKeepsSecrets(t *testing.T) {
 	if c := m.first("Certificate"); c != nil {
 		t.Errorf("got %+v, want no certificate of a CA that nobody trusts", c)
 	}
+	m = install(t, chart, "broker", production, "--set=clientTLS.secret=serving,certManager.issuerRef.name=corp")
+	if got := secretOf(m.pod(), "PCLUSTER_TLS_CERT"); got != "serving" {
+		t.Errorf("commands use the Secret %s, want the identity that they had without cert-manager", got)
+	}
 }
 
 func TestChartRefusesIgnoredValues(t *testing.T) {

@@ -55,8 +55,8 @@ func TestChartOfWorkers(t *testing.T) {
 	t.Parallel()
 	m := installServers(t, "--set=mode=worker")
 	c := m.serverPod().Containers[0]
-	if c.StartupProbe != nil || c.ReadinessProbe != nil || c.LivenessProbe != nil {
-		t.Errorf("got %+v, want no probes, which a worker cannot answer", c)
+	if c.StartupProbe == nil || c.StartupProbe.Exec == nil || c.ReadinessProbe != nil || c.LivenessProbe != nil {
+		t.Errorf("got %+v, want only a ping of the nodes, since a worker answers no probes", c)
 	}
 	if m.deployments[0].Spec.MinReadySeconds == 0 {
 		t.Error("an update would replace all workers with ones that crash")

@@ -74,7 +74,7 @@ auth:
 # the cluster's whenever a node starts. An empty list leaves the cluster's rules as they are.
 acl:
   rules: []
-  # With a name here, a Job stops each upgrade whose rules are invalid, or do not let this user administer.
+  # With a name here, a Job stops an install or upgrade whose rules are invalid, or do not let this user administer.
   administrator: ""
 
 # Each node saves backups to a second volume. docs/kubernetes-operations.md says how to enable them in a running cluster.

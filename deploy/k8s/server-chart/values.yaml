@@ -44,6 +44,11 @@ auth:
 server:
   enforceACL: true # direct calls bypass the nodes, so a server must check them itself
 
+# For the mode "worker".
+worker:
+  # A new pod counts as started when "pyro-cluster ns ping" succeeds in it. The Python package installs that program.
+  pingNodes: true
+
 # For the mode "stock".
 sidecar:
   image: localhost/pyro-cluster:devel # that of the nodes
@@ -62,7 +67,7 @@ httpPort: 8080
 # Allow 20 s more than the longest call or job. If it is not set, it is 40, and 620 for workers.
 # terminationGracePeriodSeconds: 40
 
-# How long a new pod must run before an update stops an old one. If it is not set, it is 0, and 15 without probes.
+# How long a new pod must run before an update stops an old one. If it is not set, it is 0, and 15 without /readyz.
 # minReadySeconds: 0
 
 podDisruptionBudget:

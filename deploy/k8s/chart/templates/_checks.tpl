@@ -30,6 +30,12 @@
 {{- if and (.Values.networkPolicy).from (not (include "pyro-cluster.hasNetworkPolicy" .)) }}
 {{- fail "networkPolicy.from has no effect while networkPolicy.enabled is false. Remove one of them" }}
 {{- end }}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
+{{- /* Kubernetes refuses this too, but only after Helm has changed the other objects. */}}
+{{- if and $.Values.backups.enabled (eq (len .spec.volumeClaimTemplates) 1) }}
+{{- fail "running nodes cannot gain the volumes of backups.enabled, which values-production.yaml also sets. Install anew, or see docs/kubernetes-operations.md#back-up-and-restore" }}
+{{- end }}
+{{- end }}
 {{- if and .Values.restore.from .Release.IsUpgrade }}
 {{- fail "restore.from works only with helm install. To upgrade, add --set restore.from=" }}
 {{- end }}

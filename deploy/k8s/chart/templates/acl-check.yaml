@@ -6,7 +6,8 @@ kind: Job
 metadata:
   name: {{ $name }}-acl-check
   annotations:
-    helm.sh/hook: pre-upgrade
+    helm.sh/hook: pre-install,pre-upgrade
+    helm.sh/hook-weight: "-2" # before a restore
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
     helm.sh/hook-output-log-policy: hook-failed
 spec:
@@ -22,8 +23,8 @@ spec:
       automountServiceAccountToken: false
       securityContext:
         {{- include "pyro-cluster.podSecurity" . | indent 8 }}
-      {{- /* The nodes' affinity may keep other pods off all their machines. */}}
-      {{- include "pyro-cluster.placement" (omit .Values "affinity") | indent 6 }}
+      {{- /* The nodes' affinity may keep other pods off all their machines, and their ServiceAccount may not exist yet. */}}
+      {{- include "pyro-cluster.placement" (omit .Values "affinity" "serviceAccountName") | indent 6 }}
       containers:
       - name: check
         image: {{ .Values.image | quote }}

@@ -1,5 +1,6 @@
 # A pod without credentials, in which the test runs commands.
 mode: worker
+worker: {pingNodes: false}
 replicas: 1
 minReadySeconds: 0
 terminationGracePeriodSeconds: 21

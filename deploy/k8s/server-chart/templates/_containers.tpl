@@ -82,6 +82,13 @@ livenessProbe: # does not depend on the nodes
   httpGet: {path: /livez, port: http}
   timeoutSeconds: 5
   failureThreshold: 6
+{{- else if and (eq .Values.mode "worker") .Values.worker.pingNodes }}
+# A worker waits for the nodes for ever. Without this probe, pods that cannot reach them would replace all others.
+startupProbe:
+  exec: {command: [pyro-cluster, ns, ping]}
+  periodSeconds: 5
+  timeoutSeconds: 15
+  failureThreshold: 60
 {{- end }}
 {{- end }}
 

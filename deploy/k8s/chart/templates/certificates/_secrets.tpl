@@ -14,7 +14,8 @@ Says which Secrets the pods use, and which of them cert-manager makes. The resul
 {{- $serving := dict "root" . "given" .Values.clientTLS.secret "manual" (print $name "-client-tls") "issued" (print $name "-serving-cert") }}
 {{- $serving = include "pyro-cluster.chooseSecret" $serving | fromYaml }}
 {{- $issuesUsers := all $manager.enabled (or $serving.issued $manager.issuerRef) }}
-{{- $admin := .Values.clientTLS.adminSecret | default (ternary (print $name "-user-admin") "" $issuesUsers) }}
+{{- /* With a Secret of the user, commands keep the name to which the ACL has granted their rights. */}}
+{{- $admin := .Values.clientTLS.adminSecret | default (ternary (print $name "-user-admin") "" $serving.issued) }}
 {{- dict "raft" $raft "serving" $serving "issuesUsers" $issuesUsers "admin" $admin | toYaml }}
 {{- end }}
 

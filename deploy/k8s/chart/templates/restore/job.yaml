@@ -20,7 +20,8 @@ spec:
       automountServiceAccountToken: false
       securityContext:
         {{- include "pyro-cluster.podSecurity" . | indent 8 }}
-      {{- include "pyro-cluster.placement" .Values | indent 6 }}
+      {{- /* A parent chart creates the nodes' ServiceAccount only after this hook. */}}
+      {{- include "pyro-cluster.placement" (omit .Values "serviceAccountName") | indent 6 }}
       containers:
       - name: restore
         image: {{ .Values.image | quote }}
