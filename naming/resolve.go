@@ -130,14 +130,13 @@ func (c *Client) single(ctx context.Context, name string) (failover.Group, error
 // member.  If its only member has just lost its lease, Resolve waits for it until the deadline of ctx.
 //
 // A URI with the address of a name server is resolved there.  If that is one of this client's
-// nodes, any of them may answer.  Another name server gets neither the Handshake nor the
-// Credentials of this client.  A node is recognized by its port, with any host name that resolves to
-// an address that the client was given or that the node advertises.
+// nodes, under any name, any of them may answer.  Another name server gets neither the Handshake nor
+// the Credentials of this client.
 func (c *Client) Resolve(ctx context.Context, uri python.URI) (python.URI, error) {
 	if uri.Protocol == "PYRO" {
 		return uri, nil
 	}
-	if elsewhere := uri.Host != "" || uri.Socket != ""; elsewhere && !c.isOwnNode(ctx, uri) {
+	if namesServer := uri.Host != "" || uri.Socket != ""; namesServer {
 		return c.resolveAt(ctx, uri)
 	}
 	switch uri.Protocol {

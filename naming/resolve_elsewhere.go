@@ -8,74 +8,82 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/whichnode"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
-// ownNodesTimeout bounds the request for the list of nodes.  Their outage must not keep a client from
-// asking another name server.
-const ownNodesTimeout = 2 * time.Second
-
-// resolveAt asks the name server in uri, through a temporary client that has no secret.
+// resolveAt resolves a URI that names its name server.  If that turns out to be a node of this client's
+// cluster, it uses the client's own connections.  So a name that lies never gets the secret.
 func (c *Client) resolveAt(ctx context.Context, uri python.URI) (python.URI, error) {
+	bare := uri
+	bare.Host, bare.Port, bare.Socket = "", 0, ""
 	location := protocol.Location(uri)
-	opts := c.opts
-	opts.Proxy.Handshake, opts.Proxy.Credentials = nil, nil
-	other, err := NewClient([]string{location}, opts)
-	if err != nil {
-		return python.URI{}, err
+	known := c.Addresses()
+	if slices.Contains(known, location) || (c.hasSecret() && c.isAliasOf(ctx, uri, known)) {
+		return c.Resolve(ctx, bare)
 	}
-	defer other.Close()
-	uri.Host, uri.Port, uri.Socket = "", 0, ""
-	resolved, err := other.Resolve(ctx, uri)
-	if c.hasSecret() && errors.Is(err, core.ErrAccessDenied) {
-		err = fmt.Errorf("%w: %s got no secret, since it is not among the addresses of this client's nodes", err, location)
+	resolved, err := c.resolveWithoutSecret(ctx, location, bare)
+	lacksSecret := c.hasSecret() && errors.Is(err, core.ErrAccessDenied)
+	if !lacksSecret {
+		return resolved, err
 	}
-	return resolved, err
+	if c.isOwnRefusal(ctx, uri, err) {
+		return c.Resolve(ctx, bare)
+	}
+	return python.URI{}, fmt.Errorf("%w: %s got no secret, since it is not known to be one of this client's nodes", err, location)
 }
 
 func (c *Client) hasSecret() bool {
 	return c.opts.Proxy.Handshake != nil || c.opts.Proxy.Credentials != nil
 }
 
-// isOwnNode reports whether the name server in uri is known to be a node of this client's cluster.
-// The caller then uses the client's own connections, so a name that lies never gets the secret.
-func (c *Client) isOwnNode(ctx context.Context, uri python.URI) bool {
-	known := c.Addresses()
-	if slices.Contains(known, protocol.Location(uri)) {
-		return true
+// resolveWithoutSecret asks the name server at location, through a temporary client.
+func (c *Client) resolveWithoutSecret(ctx context.Context, location string, uri python.URI) (python.URI, error) {
+	opts := c.opts
+	if c.hasSecret() {
+		opts.Proxy.Handshake, opts.Proxy.Credentials = whichnode.Question, nil
 	}
-	if !c.hasSecret() || uri.Host == "" {
-		return false // Without a secret it does not matter, and a Unix socket has no other name.
+	other, err := NewClient([]string{location}, opts)
+	if err != nil {
+		return python.URI{}, err
+	}
+	defer other.Close()
+	return other.Resolve(ctx, uri)
+}
+
+// isOwnRefusal reports whether a node of this client's cluster has refused it at the location of uri.
+func (c *Client) isOwnRefusal(ctx context.Context, uri python.URI, refusal error) bool {
+	nodes, _ := c.Nodes(ctx) // While they do not answer, they could not resolve the name either.
+	if id, ok := whichnode.AnsweredBy(refusal); ok {
+		return slices.ContainsFunc(nodes, func(node NodeInfo) bool { return node.ID == id })
+	}
+	// Nodes up to release 0.7 do not give their id.
+	var advertised []string
+	for _, node := range nodes {
+		advertised = append(advertised, node.PyroAddress)
+	}
+	return c.isAliasOf(ctx, uri, advertised)
+}
+
+// isAliasOf reports whether the location of uri has the port of one of the addresses, and its host or IP address.
+func (c *Client) isAliasOf(ctx context.Context, uri python.URI, addresses []string) bool {
+	if uri.Host == "" {
+		return false // A Unix socket has no other name.
 	}
 	ctx, cancel := c.opts.bounded(ctx)
 	defer cancel()
 	wanted := ipsOf(ctx, uri.Host)
-	isSameServer := func(address string) bool {
+	isWanted := func(ip netip.Addr) bool { return slices.Contains(wanted, ip) }
+	return slices.ContainsFunc(addresses, func(address string) bool {
 		node, err := nodeURI(address)
 		if err != nil || node.Port != uri.Port {
 			return false
 		}
-		isWanted := func(ip netip.Addr) bool { return slices.Contains(wanted, ip) }
 		return strings.EqualFold(node.Host, uri.Host) || slices.ContainsFunc(ipsOf(ctx, node.Host), isWanted)
-	}
-	return slices.ContainsFunc(known, isSameServer) || slices.ContainsFunc(c.advertisedNodes(ctx), isSameServer)
-}
-
-// advertisedNodes returns the addresses that the nodes advertise, or none if they do not answer.
-// ctx must have a deadline.
-func (c *Client) advertisedNodes(ctx context.Context) (addresses []string) {
-	end, _ := ctx.Deadline()
-	ctx, cancel := context.WithTimeout(ctx, min(ownNodesTimeout, time.Until(end)/2))
-	defer cancel()
-	nodes, _ := c.Nodes(ctx)
-	for _, node := range nodes {
-		addresses = append(addresses, node.PyroAddress)
-	}
-	return addresses
+	})
 }
 
 // ipsOf returns the addresses of a host, or none if it does not resolve.

@@ -8,18 +8,23 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/whichnode"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/namingtest"
 	"github.com/pyro-cluster/pyro-cluster/naming/nameserver"
 )
 
-// startExpecting starts a name server that fails the test at any other handshake.  Its cluster also
-// has the nodes in peers.
+// startExpecting starts a name server that fails the test at any other handshake.  Like a node of
+// release 0.7, it refuses the question for its id, unless it expects that.  Its cluster also has the
+// nodes in peers.
 func startExpecting(t *testing.T, handshake string, peers ...NodeInfo) *core.Daemon {
 	d := namingtest.Listen(t, core.DaemonOptions{ValidateHandshake: func(_ context.Context, got any) (any, error) {
-		if got != handshake {
+		if got == handshake {
+			return "hello", nil
+		}
+		if got != whichnode.Question {
 			t.Errorf("got the handshake %q, want %q", got, handshake)
 		}
-		return "hello", nil
+		return nil, errors.New("access denied")
 	}})
 	server := nameserver.NewServer(newFakeStore(), nameserver.ServerOptions{URI: d.URI(ObjectID)})
 	nodes := expose.Method{Name: "nodes", Func: func(context.Context, []any) (any, error) {
@@ -43,7 +48,7 @@ func TestResolveSendsSecretOnlyToOwnNodes(t *testing.T) {
 	const secret = "joe:0123456789abcdef"
 	peer := startExpecting(t, secret).Addr().String()
 	own := startExpecting(t, secret, NodeInfo{PyroAddress: peer}).Addr().String()
-	foreign := startExpecting(t, "hello")
+	foreign := startExpecting(t, whichnode.Question)
 	alias := strings.NewReplacer("127.0.0.1", "localhost").Replace
 	credentials := func(context.Context) (any, error) { return secret, nil }
 

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -49,18 +48,6 @@ func (n *Node) auditUnauthenticated(r *http.Request) {
 	const maxPath = 200 // the client controls the path's length
 	c, _ := acl.CallerFrom(r.Context())
 	n.auditDecision(c, "http", r.URL.Path[:min(len(r.URL.Path), maxPath)], acl.Decision{})
-}
-
-// auditPyroLogins records the handshakes that check refuses.
-func (n *Node) auditPyroLogins(check authn.Validator) authn.Validator {
-	return func(ctx context.Context, handshake any) (any, error) {
-		greeting, err := check(ctx, handshake)
-		if err != nil {
-			caller, _ := acl.CallerFrom(ctx)
-			n.auditFailedLogin("pyro", caller.String(), loginFault(err))
-		}
-		return greeting, err
-	}
 }
 
 // auditTLSLogin records a client of the Pyro port that has failed in the TLS handshake.

@@ -11,9 +11,10 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/acl"
 	"github.com/pyro-cluster/pyro-cluster/core"
-	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/authn"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/nodetrace"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/webauth"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/whichnode"
 	"github.com/pyro-cluster/pyro-cluster/internal/sys/listener"
 	"github.com/pyro-cluster/pyro-cluster/internal/sys/openfiles"
 	"github.com/pyro-cluster/pyro-cluster/naming"
@@ -73,13 +74,12 @@ func (n *Node) listenPyro(ctx context.Context, files openfiles.Limit) error {
 			return n.router.Forward(ctx, v)
 		}
 	}
-	authenticate := n.policy.WithServerTokens(func(id string) python.URI { return n.daemon.URI(id) }, n.verifyToken)
 	limits := n.cfg.Limits
 	n.daemon, err = core.NewDaemon(files.Listener(ln, openfiles.Client, n.log), core.DaemonOptions{
 		Advertise:               advertised(n.cfg.Advertise, n.cfg.Host, portOf(ln)),
 		TLS:                     n.serverTLS(),
 		TLSOptional:             n.cfg.TLSOptional,
-		ValidateHandshake:       acl.Direct(n.auditPyroLogins(authenticate)),
+		ValidateHandshake:       acl.Direct(n.validateHandshake),
 		Forward:                 n.spans.Forward(n.guard.Forward(n.policy.Forward(n.conductor.Forward(route)))),
 		MaxConnections:          limits.MaxConnections,
 		MaxConnectionsPerClient: limits.MaxConnectionsPerClient,
@@ -192,4 +192,20 @@ func advertised(override, host string, port int) string {
 		return override
 	}
 	return hostPort(override, port)
+}
+
+// validateHandshake authenticates a client of the Pyro port, and records a failed login.
+func (n *Node) validateHandshake(ctx context.Context, handshake any) (any, error) {
+	authenticate := n.policy.WithServerTokens(n.daemon.URI, n.verifyToken)
+	greeting, err := authenticate(ctx, handshake)
+	if err == nil {
+		return greeting, nil
+	}
+	onlyAsksForID := handshake == whichnode.Question && !errors.Is(err, authn.ErrNoCertificate)
+	if onlyAsksForID {
+		return nil, whichnode.Answer(n.ID())
+	}
+	caller, _ := acl.CallerFrom(ctx)
+	n.auditFailedLogin("pyro", caller.String(), loginFault(err))
+	return nil, err
 }
