@@ -14,6 +14,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/client/details"
 	"github.com/pyro-cluster/pyro-cluster/internal/protocol/errcode"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
@@ -22,7 +23,6 @@ const (
 	maxObjects     = 1000             // objects with open connections
 	idleTimeout    = time.Minute      // an idle object's connections are closed after this time
 	descriptionTTL = 10 * time.Second // lifetime of an object's cached metadata
-	daemonObject   = "Pyro.Daemon"
 )
 
 // calledAs is the annotation that carries, on each connection, the name by which clients call the
@@ -264,20 +264,13 @@ func (d *description) askDetails(ctx context.Context, member python.URI, opts co
 	if d.Contracts == nil {
 		return nil // Python servers have no contracts and no details
 	}
-	id := member.Object
-	member.Object = daemonObject
-	daemon := core.NewProxy(member, opts)
-	defer daemon.Close()
-	var answer struct {
-		Details *expose.Details `pyro:"details"`
-	}
-	err := daemon.Call(ctx, "get_metadata", &answer, id, python.Kwargs{"details": true})
-	if _, refused := errors.AsType[*python.Exception](err); err != nil && !refused && !errors.Is(err, core.ErrAccessDenied) {
+	found, err := details.Ask(ctx, member, opts)
+	if err != nil {
 		return err
 	}
-	if answer.Details != nil {
-		d.details = *answer.Details
-		d.signatures = parseSignatures(answer.Details.Methods)
+	if found != nil {
+		d.details = *found
+		d.signatures = parseSignatures(found.Methods)
 	}
 	return nil
 }

@@ -39,7 +39,9 @@ func (p Policy) WithServerTokens(
 		object := core.CallInfoFrom(ctx).Object
 		_, token := servertoken.Presented(ctx)
 		_, vouched := Issuer(token)
-		if token == "" || (p.Secret == nil && !vouched) || handshake != defaultHandshake || strings.HasPrefix(object, "Pyro.") {
+		// Clients ask the daemon of any server for the details of an object.
+		isService := strings.HasPrefix(object, "Pyro.") && object != "Pyro.Daemon"
+		if token == "" || (p.Secret == nil && !vouched) || handshake != defaultHandshake || isService {
 			return p.ValidateHandshake(ctx, handshake)
 		}
 		if vouched {

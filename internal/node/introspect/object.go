@@ -4,11 +4,11 @@ package introspect
 
 import (
 	"context"
-	"errors"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/client/details"
 )
 
 // Object asks a server for the methods and attributes of an object.  The details are nil if the
@@ -20,16 +20,6 @@ func Object(ctx context.Context, uri python.URI, opts core.ProxyOptions) (core.M
 	if err != nil {
 		return meta, nil, err
 	}
-	id := uri.Object
-	uri.Object = "Pyro.Daemon"
-	daemon := core.NewProxy(uri, opts)
-	defer daemon.Close()
-	var answer struct {
-		Details *expose.Details `pyro:"details"`
-	}
-	err = daemon.Call(ctx, "get_metadata", &answer, id, python.Kwargs{"details": true})
-	if _, refused := errors.AsType[*python.Exception](err); err == nil || refused {
-		return meta, answer.Details, nil
-	}
-	return meta, nil, err
+	found, err := details.Ask(ctx, uri, opts)
+	return meta, found, err
 }
