@@ -82,6 +82,12 @@ func TestFailedLoginsAreAudited(t *testing.T) {
 	n.client(credentials{tls: n.withCert})("POST /sign-in?secret=" + wrong)
 	n.client(credentials{})("GET /readyz") // A probe is no login.
 	n.proxy(naming.ObjectID, credentials{tls: n.foreign}).Metadata(t.Context())
+	// TLS tells the client before the node knows why the handshake has failed.
+	for end := time.Now().Add(timeout); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+		if text, _ := os.ReadFile(n.node.cfg.AuditLog); strings.Count(string(text), "login failed") >= 4 {
+			break
+		}
+	}
 	var ports []string
 	for _, r := range stopAndReadAudit(t, n.node) {
 		if r.Event == "login failed" && r.Who != "" {
