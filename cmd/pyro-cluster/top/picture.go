@@ -98,7 +98,7 @@ func compare(before, now []looked, o options) picture {
 			continue
 		}
 		row.Clients, row.Memory = int(s.opened-s.closed), int64(s.memory)
-		if i := slices.IndexFunc(before, func(b looked) bool { return b.address == s.address && b.err == nil }); i >= 0 {
+		if i := slices.IndexFunc(before, func(b looked) bool { return b.isSame(s.server) && b.err == nil }); i >= 0 {
 			old, seconds := before[i], s.at.Sub(before[i].at).Seconds()
 			row.CPU = 100 * since(s.cpu, old.cpu) / seconds
 			for m, c := range s.methods {
@@ -140,7 +140,7 @@ func (p *picture) compareClients(before, now []looked) {
 		if s.clientsErr != nil {
 			p.ClientsTrouble = s.clientsErr.Error()
 		}
-		i := slices.IndexFunc(before, func(b looked) bool { return b.address == s.address && b.err == nil && b.clients != nil })
+		i := slices.IndexFunc(before, func(b looked) bool { return b.isSame(s.server) && b.err == nil && b.clients != nil })
 		for _, c := range s.clients {
 			r := rows[c.String()]
 			if r == nil {

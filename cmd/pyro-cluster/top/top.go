@@ -207,6 +207,9 @@ type server struct {
 	pyro                string // address for calls; empty if it is no node
 }
 
+// isSame compares both addresses, since nodes without an HTTP port differ only in the other one.
+func (s server) isSame(other server) bool { return s.address == other.address && s.pyro == other.pyro }
+
 const (
 	findTimeout   = 3 * time.Second // limit for listing the nodes; a node waits 2 s for an unresponsive peer
 	scrapeTimeout = 2 * time.Second

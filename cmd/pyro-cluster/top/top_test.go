@@ -148,6 +148,20 @@ func TestChangingServers(t *testing.T) {
 	}
 }
 
+func TestNodesWithoutHTTPPortAreToldApart(t *testing.T) {
+	t.Parallel()
+	quiet, busy := newFakeServer(t), newFakeServer(t)
+	busy.call("bank", "balance", 100, core.Observation{})
+	before, now := look(t, 0, quiet, busy), look(t, 1, quiet, busy)
+	for i := range now {
+		node := server{pyro: fmt.Sprint("node", i, ":9090")}
+		before[i].server, now[i].server = node, node
+	}
+	if got := methods(compare(before, now, options{})); len(got) != 0 {
+		t.Errorf("got the rates %q, though nobody has called", got)
+	}
+}
+
 func TestScrapeErrors(t *testing.T) {
 	t.Parallel()
 	answer := func(status int, text string) string {
