@@ -277,3 +277,19 @@ func TestRenewKeepsTheRestOfAFile(t *testing.T) {
 		t.Error("a damaged certificate is passed over in silence")
 	}
 }
+
+func TestRenewFollowsALink(t *testing.T) {
+	t.Parallel()
+	dir, d := newDir(t)
+	link, target := filepath.Join(dir, "joe.pem"), filepath.Join(t.TempDir(), "served.pem")
+	if err := errors.Join(os.Rename(link, target), os.Symlink(target, link)); err != nil {
+		t.Fatal(err)
+	}
+	renewed, err := d.Renew("joe", 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if text, err := os.ReadFile(target); string(text) != string(authority.EncodeCertificate(renewed.Certificate)) {
+		t.Errorf("the link's target lacks the new certificate (%v)", err)
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/text/textfile"
@@ -55,17 +56,22 @@ func readCertificate(path string) (*x509.Certificate, error) {
 }
 
 // replaceCertificate rewrites the file with another certificate.  A file with a key keeps its mode
-// and its owner, so that the same users can read it.
+// and its owner, so that the same users can read it.  A symbolic link stays one, since programs
+// may read its target.
 func (f pemFile) replaceCertificate(c *x509.Certificate) error {
-	text := slices.Concat(f.before, EncodeCertificate(c), f.after)
-	if !f.hasKey {
-		return write(f.path, text, 0o644, os.Rename)
-	}
-	old, err := os.Stat(f.path)
+	path, err := filepath.EvalSymlinks(f.path)
 	if err != nil {
 		return err
 	}
-	return write(f.path, text, 0o600, func(from, to string) error {
+	text := slices.Concat(f.before, EncodeCertificate(c), f.after)
+	if !f.hasKey {
+		return write(path, text, 0o644, os.Rename)
+	}
+	old, err := os.Stat(path)
+	if err != nil {
+		return err
+	}
+	return write(path, text, 0o600, func(from, to string) error {
 		if err := copyOwner(from, old); err != nil {
 			return fmt.Errorf("keep the owner of %s: %w", to, err)
 		}
