@@ -182,7 +182,7 @@ func (p Program) gather(cmd *cobra.Command, logs []string, hide bool) (*bundle, 
 		return ctx, cancel
 	}}
 	for _, path := range logs {
-		b.add("logs/"+strings.ReplaceAll(strings.Trim(filepath.ToSlash(path), "/"), "/", "_"), "the end of "+path, func(context.Context) ([]byte, error) { return support.TailFile(path) })
+		b.add(support.UserLogs+strings.ReplaceAll(strings.Trim(filepath.ToSlash(path), "/"), "/", "_"), "the end of "+path, func(context.Context) ([]byte, error) { return support.TailFile(path) })
 	}
 	b.addJSON("command.json", "this command: its version and settings", func(context.Context) (any, error) {
 		return map[string]any{"version": p.Version, "settings": Settings(cmd.Flags(), p.Origin)}, nil

@@ -172,13 +172,18 @@ var (
 	jsonSecret = regexp.MustCompile(`(?i)(` + secretKey + `"\s*:\s*)(?:` + doubleQuoted + `|-?\d[\d.e+-]*|\[(?:` + doubleQuoted + `|[^\[\]"])*\])`)
 )
 
-// RedactFile is [Redactor.Redact] for a file of a bundle.  It redacts JSON value by value, so that
-// the file stays valid.
+// UserLogs is the directory of a bundle with the files that the user has added.
+const UserLogs = "logs/"
+
+// RedactFile is [Redactor.Redact] for a file of a bundle.  It redacts the bundle's own JSON
+// value by value, so that the file stays valid.  A user's log may have a secret in any shape, and
+// so counts as text.
 func (c *Redactor) RedactFile(name string, data []byte) []byte {
 	if strings.HasSuffix(name, ".pprof") { // A profile contains only function names.
 		return data
 	}
-	if !strings.HasSuffix(name, ".json") || !json.Valid(data) {
+	isOwnJSON := strings.HasSuffix(name, ".json") && !strings.HasPrefix(name, UserLogs)
+	if !isOwnJSON || !json.Valid(data) {
 		return []byte(c.Redact(string(data)))
 	}
 	data = jsonSecret.ReplaceAll(data, []byte(`${1}"`+Removed+`"`))

@@ -110,3 +110,11 @@ func TestJSONStaysValid(t *testing.T) {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
+
+func TestNestedSecretInUserLog(t *testing.T) {
+	t.Parallel()
+	const text = `{"credentials": {"key": "tiger"}}`
+	if got := NewRedactor(nil).RedactFile(UserLogs+"a.json", []byte(text)); strings.Contains(string(got), "tiger") {
+		t.Errorf("got %s", got)
+	}
+}
