@@ -165,13 +165,23 @@ func (f *callFlags) target(ctx context.Context, g *globals, ref python.Reference
 			group, err = client.Group(ctx, ref.Object)
 			return err
 		})
-		return group, namingError(err, nodes)
+		return group, g.lookupError(err, nodes)
 	}
 	uri, err := client.Resolve(ctx, python.URI{Protocol: ref.Protocol, Object: ref.Object})
 	if err != nil {
-		return failover.Group{}, namingError(err, nodes)
+		return failover.Group{}, g.lookupError(err, nodes)
 	}
 	return failover.Static(uri).Group(ctx, ref.Object)
+}
+
+// lookupError is [namingError] for nodes that a URI may have named.
+func (g *globals) lookupError(err error, nodes []string) error {
+	reworded := namingError(err, nodes)
+	gotNoCredentials := g.secureFor(nodes) != &g.secure
+	if f, ok := errors.AsType[*failure](reworded); ok && gotNoCredentials && isHandshakeFailure(rootCause(err)) {
+		f.hint = "while a context is in use, only its own nodes get credentials: name these with --ns"
+	}
+	return reworded
 }
 
 // members is the resolver for one call.  It first returns the group that was already looked up.  The

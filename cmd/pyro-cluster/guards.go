@@ -63,7 +63,7 @@ func (e environment) warnOfDisabledGuards(cmd *cobra.Command, log *slog.Logger) 
 
 // whyEmpty describes the attempt to set a flag that has no value.  It returns "" if there was none.
 func (e environment) whyEmpty(cmd *cobra.Command, f *pflag.Flag) string {
-	if f.Changed {
+	if origin(f) != "default" {
 		return fmt.Sprintf("--%s is empty (%s)", f.Name, origin(f))
 	}
 	own := variable(cmd, f.Name)
@@ -84,11 +84,15 @@ const maxTypos = 2
 // isMeantFor reports whether a variable that does not set a flag of cmd looks as if it should.
 func isMeantFor(cmd *cobra.Command, flag, name string) bool {
 	words := strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
-	lacksCommand := name == variablePrefix+words
-	if lacksCommand {
+	withoutCommand := variablePrefix + words
+	if name == withoutCommand {
 		return true
 	}
 	isOurs := strings.HasPrefix(name, variablePrefix) || strings.HasPrefix(name, "PYRO_CLUSTER_")
-	isSimilar := isOurs && (strings.Contains(name, "_"+words) || distance(name, variable(cmd, flag)) <= maxTypos)
-	return isSimilar && !slices.Contains(variables(cmd.Root()), name)
+	if !isOurs || slices.Contains(variables(cmd.Root()), name) {
+		return false
+	}
+	lacksSuffix := name+"_FILE" == withoutCommand
+	hasTypo := min(distance(name, variable(cmd, flag)), distance(name, withoutCommand)) <= maxTypos
+	return lacksSuffix || hasTypo || strings.Contains(name, "_"+words)
 }

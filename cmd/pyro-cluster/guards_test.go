@@ -23,6 +23,8 @@ func TestWarningsOfDisabledGuards(t *testing.T) {
 		{"server", "PCLUSTER_TLS=required", ""},
 		{"server", "PCLUSTER_AGENT_HOST_TLS_CLIENT_CA=ca", ""},
 		{"gateway", "PCLUSTER_GATEWAY_KEY_FILE=k", "reads PCLUSTER_GATEWAY_GATEWAY_KEY_FILE"},
+		{"gateway", "PCLUSTER_GATEWAY_KEYFILE=k", "reads PCLUSTER_GATEWAY_GATEWAY_KEY_FILE"},
+		{"gateway", "PCLUSTER_GATEWAY_KEY=k", "reads PCLUSTER_GATEWAY_GATEWAY_KEY_FILE"},
 		{"gateway", "PCLUSTER_GATEWAY_GATEWAY_KEY_FILE=k", ""},
 		{"agent host", "PCLUSTER_TLS_CLIENT_CA=ca", "reads PCLUSTER_AGENT_HOST_TLS_CLIENT_CA"},
 		{"ns list --secret-file s", "PCLUSTER_TLS_CA=", "the secret is sent without TLS"},

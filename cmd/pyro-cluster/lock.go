@@ -17,6 +17,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/escape"
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/outlet"
 	"github.com/pyro-cluster/pyro-cluster/internal/sys/proctree"
+	"github.com/pyro-cluster/pyro-cluster/internal/wait/backoff"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -78,6 +79,8 @@ when the command ends by itself, with the same exit code, or when a signal ends 
 		Args:    lockArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return g.withLocks(cmd, &opts, func(c *naming.Client, stops <-chan os.Signal) error {
+				// A failed TLS handshake returns at once, and all standbys together would flood the nodes.
+				pause := backoff.New(100*time.Millisecond, 2*time.Second)
 				for {
 					l, err := c.Lock(cmd.Context(), args[0], opts)
 					if err != nil && cmd.Context().Err() != nil {
@@ -85,11 +88,15 @@ when the command ends by itself, with the same exit code, or when a signal ends 
 					}
 					if code, _ := classify(namingError(err, g.nodes)); code == exitUnreachable {
 						g.log.Warn("this machine cannot be elected now", slog.Any("error", err))
+						if !pause.Wait(cmd.Context()) {
+							return errStopped
+						}
 						continue
 					}
 					if err != nil {
 						return err
 					}
+					pause.Reset()
 					lost, err := g.runLocked(cmd, l, opts.TTL, args[1:], stops)
 					if !lost {
 						return err

@@ -503,13 +503,13 @@ already, and counts only if it says something about its methods.`,
 // promises returns the contracts of a server's methods, or nil if it is unreachable or declares none.
 // It warns if the server runs, but does not admit this command.
 func (g *globals) promises(ctx context.Context, uri python.URI, log *slog.Logger) map[string]expose.Contract {
-	opts, err := g.secure.client()
+	opts, err := g.objectProxy()
 	if err != nil || uri.Protocol != python.ProtocolObject {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	p := core.NewProxy(uri, withoutSecret(opts))
+	p := core.NewProxy(uri, opts)
 	defer p.Close()
 	meta, err := p.Metadata(ctx)
 	_, isRefused := errcode.OfRefusal(err)

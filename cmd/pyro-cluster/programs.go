@@ -60,9 +60,10 @@ func newAgent(g *globals) *cobra.Command {
 		},
 		HasSecret: func() bool { return g.secureFor(g.nodes).secretFile != "" },
 		Serve: func(clientCA string, opts *core.DaemonOptions) error {
-			own := g.secure
-			own.secretFile = "" // the file has only the host's own secret; the nodes verify the clients' secrets
-			return own.protect(clientCA, opts)
+			// --secret-file has only the host's own secret.  The nodes verify those of its clients.
+			s := &g.secure
+			onlyTLS := &security{cert: s.cert, key: s.key, ca: s.ca, commonName: s.commonName, log: s.log}
+			return onlyTLS.protect(clientCA, opts)
 		},
 	})...)
 }

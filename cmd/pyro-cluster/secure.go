@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"sync"
 
 	"github.com/spf13/pflag"
 
@@ -22,7 +23,8 @@ import (
 // systemCA is the --tls-ca that selects the operating system's CAs.
 const systemCA = "system"
 
-// security holds the flags for TLS and the shared secret.
+// security holds the flags for TLS and the shared secret.  It is safe for concurrent use once they
+// are set.
 type security struct {
 	cert, key, ca string
 	commonName    bool
@@ -30,6 +32,9 @@ type security struct {
 	log           *slog.Logger // gets the failures to read a file again; may be nil
 
 	intercept func(ctx context.Context, to python.URI, method string, run func(context.Context) error) error // wraps each call, for tracing; may be nil
+
+	mu     sync.Mutex         // guards opened
+	opened *core.ProxyOptions // nil until client has succeeded
 }
 
 // securityFlags names the flags of [security], so that commands which do not use them can reject
@@ -54,9 +59,25 @@ func (s *security) check() error {
 	return nil
 }
 
-// client returns options for connections to nodes.
+// client returns options for connections to nodes, which follow the files.  It opens those only
+// once, because later they may be half replaced, and a pipe would be empty.
 func (s *security) client() (core.ProxyOptions, error) {
-	opts := core.ProxyOptions{TLSCommonName: s.commonName, Intercept: s.intercept}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.opened == nil {
+		opts, err := s.open()
+		if err != nil {
+			return core.ProxyOptions{}, err
+		}
+		s.opened = &opts
+	}
+	opts := *s.opened
+	opts.Intercept = s.intercept
+	return opts, nil
+}
+
+func (s *security) open() (core.ProxyOptions, error) {
+	opts := core.ProxyOptions{TLSCommonName: s.commonName}
 	if err := s.check(); err != nil {
 		return opts, err
 	}

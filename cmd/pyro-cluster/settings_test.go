@@ -252,13 +252,13 @@ func TestContexts(t *testing.T) {
 func TestContextIsForItsNodes(t *testing.T) {
 	t.Parallel()
 	g := &globals{secure: security{secretFile: "s", ca: "c"}}
-	if got := g.secureFor([]string{"x:1"}); !reflect.DeepEqual(*got, g.secure) {
+	if got := g.secureFor([]string{"x:1"}); got != &g.secure {
 		t.Errorf("without a context: got %+v, want what the flags say", got)
 	}
 	g.contextNodes = []string{"a:1", "b:1"}
-	for nodes, want := range map[string]security{"a:1,b:1": g.secure, "b:1": g.secure, "a:1,x:1": {}, "x:1": {}} {
-		if got := g.secureFor(strings.Split(nodes, ",")); !reflect.DeepEqual(*got, want) {
-			t.Errorf("%s: got %+v, want %+v", nodes, *got, want)
+	for nodes, want := range map[string]*security{"a:1,b:1": &g.secure, "b:1": &g.secure, "a:1,x:1": {}, "x:1": {}} {
+		if got := g.secureFor(strings.Split(nodes, ",")); !reflect.DeepEqual(got, want) {
+			t.Errorf("%s: got %+v, want %+v", nodes, got, want)
 		}
 	}
 }

@@ -110,11 +110,11 @@ func (f *sidecarFlags) check(cmd *cobra.Command, name string, uri python.URI) er
 }
 
 func (f *sidecarFlags) run(cmd *cobra.Command, g *globals, c *naming.Client, name string, uri python.URI) error {
-	proxy, err := g.secure.client()
+	proxy, err := g.objectProxy()
 	if err != nil {
 		return err
 	}
-	s := &sidecar.Sidecar{Group: name, Server: uri, Proxy: withoutSecret(proxy), Names: c, NewContract: f.newContract, TTL: f.ttl, Timeout: g.timeout, Logger: g.log}
+	s := &sidecar.Sidecar{Group: name, Server: uri, Proxy: proxy, Names: c, NewContract: f.newContract, TTL: f.ttl, Timeout: g.timeout, Logger: g.log}
 	if len(f.state) == 2 {
 		// The group needs another name than the object.  Otherwise clients would call the server
 		// directly until the object exists.

@@ -196,11 +196,8 @@ for.  The exit code is 0 if the action is allowed, and 5 if it is refused.`,
 		Args: p.Exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return p.Connect(cmd, func(ctx context.Context, c *naming.Client) error {
-				if do, name, err := acl.ParseAction(q.do); err == nil && do == acl.Call {
-					for _, note := range diagnosis.Unenforced(ctx, c, name[:strings.LastIndexByte(name, '.')]) {
-						fmt.Fprintln(cmd.ErrOrStderr(), "warning:", note)
-					}
-				}
+				// The warning comes last, because a server that hangs could use up the time for the answer.
+				defer warnIfUnenforced(ctx, cmd, c, q.do)
 				if cmd.Flags().Changed("as") || q.local {
 					now, err := c.Rules(ctx)
 					if err != nil {
@@ -226,6 +223,18 @@ for.  The exit code is 0 if the action is allowed, and 5 if it is refused.`,
 	}
 	q.add(cmd)
 	return cmd
+}
+
+// warnIfUnenforced names the servers at which a direct call could bypass the rules for an action.
+func warnIfUnenforced(ctx context.Context, cmd *cobra.Command, c *naming.Client, action string) {
+	do, name, err := acl.ParseAction(action)
+	if err != nil || do != acl.Call {
+		return
+	}
+	object := name[:strings.LastIndexByte(name, '.')]
+	for _, note := range diagnosis.Unenforced(ctx, c, object) {
+		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", note)
+	}
 }
 
 func (p Program) badAction(do string, err error) error {

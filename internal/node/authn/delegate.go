@@ -36,7 +36,7 @@ func Delegate(nodes *naming.Client, self func() python.URI) func(ctx context.Con
 // replaces a named secret by tokens that are valid for that server only, so the server cannot
 // impersonate the client elsewhere.  An unnamed secret is shared, and is sent as it is.
 func ForServer(opts core.ProxyOptions, server python.URI) (core.ProxyOptions, error) {
-	secret := auth.SecretOf(opts.Handshake)
+	secret := servertoken.CurrentSecret(context.Background(), opts)
 	name := auth.SecretName(secret)
 	if name == "" {
 		return opts, nil
