@@ -85,6 +85,10 @@ async def create_on_first_use(client: Client, topic: str, timeout: float | None 
     except AttributeError:  # nodes before release 0.8
         await create_topic(client, topic, None, None, None, timeout)
         is_new = True
+    except PermissionError as error:
+        # The refusal alone would invite a wider rule than the program needs.
+        error.args = (f"{error}: the topic {topic!r} does not exist: create it with 'pyro-cluster events create'",)
+        raise
     if is_new:
         log.warning("created the durable topic %r, which keeps all events: create_topic sets its retention", topic)
 

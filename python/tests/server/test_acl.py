@@ -23,6 +23,7 @@ RULES = """rules:
   - {who: shop, may: "register:shop*"}
   - {who: anyone, may: [lookup, "call:*.who"]}
   - {who: "j*", may: call, may not: ["call:shop*.wipe*", "call:shop*.margin"%s]}
+  - {who: joe, may: "publish:parcels"}
 """
 
 
@@ -285,3 +286,8 @@ def test_a_client_with_a_secret_outlasts_the_closing_of_the_cluster(tmp_path, co
         nodes.kill(0)
         nodes.start(0)
         wait_until(lambda: shop.who() == "joe")
+
+
+def test_a_refusal_to_create_a_topic_says_that_it_is_missing(nodes):
+    with pc.connect(nodes.address, secret=JOE) as cluster, pytest.raises(PermissionError, match="does not exist"):
+        cluster.publish("parcels", 1, id="first")
