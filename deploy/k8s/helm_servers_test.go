@@ -65,10 +65,13 @@ func TestChartOfWorkers(t *testing.T) {
 
 func TestChartOfStockServers(t *testing.T) {
 	t.Parallel()
-	pod := installServers(t, "--values=e2e/charts/stock.yaml", "--set=terminationGracePeriodSeconds=120").serverPod()
+	pod := installServers(t, "--values=e2e/charts/stock.yaml", "--set=terminationGracePeriodSeconds=120,lifecycle.postStart.sleep.seconds=1").serverPod()
 	server, sidecar := &pod.Containers[0], &pod.Containers[1]
 	if err := accepted(t, e2e.Program(t), arguments(sidecar)); err != nil {
 		t.Error(err)
+	}
+	if server.Lifecycle.PostStart == nil || server.Lifecycle.PreStop == nil {
+		t.Fatalf("got %+v, want the user's hook and the chart's", server.Lifecycle)
 	}
 	drain, sleep := flags(sidecar)["drain-timeout"], server.Lifecycle.PreStop.Sleep.Seconds
 	if drain != "100s" || sleep != 110 {
@@ -76,6 +79,28 @@ func TestChartOfStockServers(t *testing.T) {
 	}
 	if server.ReadinessProbe != nil || sidecar.ReadinessProbe == nil {
 		t.Error("the probes do not ask the sidecar alone")
+	}
+}
+
+// Running pods read their Secret again, so only a renewal may change it.
+func TestChartGivesAnotherIdentityAnotherSecret(t *testing.T) {
+	t.Parallel()
+	secretWith := func(values string) string {
+		m := installServers(t, "--set=certManager.enabled=true,"+values)
+		return secretOf(m.serverPod(), "PCLUSTER_TLS_CERT")
+	}
+	first := secretWith("replicas=3")
+	for values, wantSame := range map[string]bool{
+		"certManager.duration=8760h":      true,
+		"certManager.commonName=bank":     true,
+		"certManager.commonName=bnak":     false,
+		"certManager.issuerRef.name=corp": false,
+		"tls.podDomain=pods.example.org":  false,
+		"broker.namespace=other":          false,
+	} {
+		if got := secretWith(values); (got == first) != wantSame {
+			t.Errorf("with %s the Secret is %s, and without it %s", values, got, first)
+		}
 	}
 }
 

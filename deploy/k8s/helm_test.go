@@ -271,7 +271,7 @@ func checkOwnRules(t *testing.T, pod *corev1.PodTemplateSpec) {
 func TestChartProduction(t *testing.T) {
 	t.Parallel()
 	m := install(t, chart, "names", production, "--set=serviceAccountName=later")
-	if job := m.jobs[0]; job.Annotations["helm.sh/hook"] != "pre-install,pre-upgrade" || job.Spec.Template.Spec.ServiceAccountName != "" {
+	if job := m.jobs[0]; job.Annotations["helm.sh/hook"] != "pre-install,pre-upgrade,pre-rollback" || job.Spec.Template.Spec.ServiceAccountName != "" {
 		t.Errorf("got %+v, want a check before each change that needs no other object", job)
 	}
 	checkOwnRules(t, &m.jobs[0].Spec.Template)

@@ -60,6 +60,7 @@ certManager:
   enabled: false
   clients: [] # names of further users; each gets the Secret RELEASE-user-NAME
   issuerRef: {} # your issuer for clients, in place of a CA of the chart. The Raft port always has its own CA
+  replacesIssuer: "" # the present issuer's name, to confirm that a running cluster is to get another one
   # Offers the clients' CA to all namespaces. Whoever may create a Certificate in any of them can claim any name.
   clusterIssuer:
     enabled: false
@@ -74,7 +75,7 @@ auth:
 # the cluster's whenever a node starts. An empty list leaves the cluster's rules as they are.
 acl:
   rules: []
-  # With a name here, a Job stops an install or upgrade whose rules are invalid, or do not let this user administer.
+  # With a name here, a Job stops an install, upgrade or rollback whose rules are invalid, or do not let this user administer.
   administrator: ""
 
 # Each node saves backups to a second volume. docs/kubernetes-operations.md says how to enable them in a running cluster.

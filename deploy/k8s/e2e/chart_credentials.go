@@ -107,6 +107,22 @@ func (s *testRun) renewCertificates(ctx context.Context) (string, error) {
 	return fmt.Sprintf("at %d servers and nodes", len(addresses)), nil
 }
 
+// tryOtherIdentities checks that certificates which the others would refuse reach no running pod.
+func (s *testRun) tryOtherIdentities(ctx context.Context) (string, error) {
+	err := s.upgrade(ctx, s.kube, "broker", nodesChart, "--set=certManager.issuerRef.name=other")
+	if err := refusedWith(err, "replacesIssuer=broker-clients", "an upgrade to another issuer"); err != nil {
+		return "", err
+	}
+	err = s.upgrade(ctx, s.kube, "bank", serversChart, "--set=certManager.commonName=bnak", "--timeout=15s")
+	if err := refusedWith(err, "UPGRADE FAILED", "an upgrade to a name without a rule"); err != nil {
+		return "", err
+	}
+	if err := s.upgrade(ctx, s.kube, "bank", serversChart, "--set=certManager.commonName=bank"); err != nil {
+		return "", err
+	}
+	return "", s.ready(ctx)
+}
+
 // tlsAddresses returns where the banks and the nodes take calls.
 func (s *testRun) tlsAddresses(ctx context.Context) ([]string, error) {
 	members, err := s.members(ctx, s.banks[0])

@@ -15,6 +15,7 @@ func (s *testRun) chartSteps() []step {
 		{part: withCharts, key: "chart-renew", name: "renew the certificates", planned: true, run: s.renewCertificates},
 		{part: withCharts, key: "chart-drain", name: "drain the machine of the chart's primary", planned: true, run: s.drainPrimary},
 		{part: withCharts, key: "chart-typo", name: "try an ACL with a typo", planned: true, run: s.tryTypo},
+		{part: withCharts, key: "chart-identity", name: "try another issuer, and a misspelt name for the bank", planned: true, run: s.tryOtherIdentities},
 		{part: withCharts, key: "chart-namespace", name: "run a group and stock servers in another namespace", planned: true, run: s.serveElsewhere},
 		{part: withCharts, key: "chart-released", name: "upgrade other nodes from the last release", planned: true, run: s.upgradeReleased},
 	}

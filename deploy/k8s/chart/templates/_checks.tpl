@@ -48,7 +48,7 @@
 {{- $secrets := include "pyro-cluster.secrets" . | fromYaml }}
 {{- with .Values.certManager }}
 {{- $isShared := (.clusterIssuer).enabled }}
-{{- if and (not .enabled) (or .issuerRef .clients $isShared) }}
+{{- if and (not .enabled) (or .issuerRef .replacesIssuer .clients $isShared) }}
 {{- fail "certManager has settings, but certManager.enabled is false" }}
 {{- else if and .issuerRef $isShared }}
 {{- fail "certManager.clusterIssuer shares the chart's own CA, which certManager.issuerRef replaces. Remove one of them" }}

@@ -12,17 +12,19 @@ volumeMounts:
 {{ toYaml . }}
 {{- end }}
 
-{{- $defaults := dict }}
+{{- $probes := dict }}
+{{- $lifecycle := deepCopy (.Values.lifecycle | default dict) }}
 {{- if $isStock }}
 {{- /* A stock server does not drain. It must run until its sidecar has left, and its calls have finished. */}}
 {{- $sleep := dict "seconds" (sub (include "pyro-cluster-server.graceSeconds" .) 10) }}
-{{- $defaults = dict "lifecycle" (dict "preStop" (dict "sleep" $sleep)) }}
+{{- $_ := set $lifecycle "preStop" ($lifecycle.preStop | default (dict "sleep" $sleep)) }}
 {{- else }}
 {{- include "pyro-cluster-server.httpPort" . }}
-{{- $defaults = include "pyro-cluster-server.probes" . | fromYaml }}
+{{- $probes = include "pyro-cluster-server.probes" . | fromYaml }}
 {{- end }}
-{{- range list "lifecycle" "startupProbe" "readinessProbe" "livenessProbe" }}
-{{- include "pyro-cluster-server.given" (dict . (get $.Values . | default (get $defaults .))) }}
+{{- include "pyro-cluster-server.given" (dict "lifecycle" $lifecycle) }}
+{{- range list "startupProbe" "readinessProbe" "livenessProbe" }}
+{{- include "pyro-cluster-server.given" (dict . (get $.Values . | default (get $probes .))) }}
 {{- end }}
 {{- end }}
 

@@ -38,10 +38,35 @@ metadata:
 {{- include "pyro-cluster-server.brokerService" . }}:9090
 {{- end }}
 
-{{/* The Secret with the certificate. Empty without TLS. */}}
+{{/* The fields of the Certificate that decide whether the nodes and the clients accept it, as YAML. */}}
+{{- define "pyro-cluster-server.identity" }}
+{{- $brokerNamespace := include "pyro-cluster-server.brokerNamespace" . -}}
+commonName: {{ .Values.certManager.commonName | default (include "pyro-cluster-server.name" .) | quote }}
+{{- if .Values.certManager.issuerRef }}
+issuerRef: {{ toJson .Values.certManager.issuerRef }}
+{{- else if eq $brokerNamespace .Release.Namespace }}
+issuerRef: {name: {{ .Values.broker.name }}-clients}
+{{- else }}
+issuerRef: {kind: ClusterIssuer, name: {{ .Values.broker.name }}-clients.{{ $brokerNamespace }}}
+{{- end }}
+{{- if eq .Values.mode "worker" }}
+usages: [digital signature, client auth]
+{{- else }}
+usages: [digital signature, client auth, server auth]
+dnsNames: ["*.{{ include "pyro-cluster-server.podDomain" . }}"]
+{{- end }}
+{{- end }}
+
+{{/*
+The Secret with the certificate. Empty without TLS.
+
+Another identity gets another Secret, so that a mistake stops a rollout at its first pod. In the same Secret
+it would reach all running pods, and shut them out when they next connect.
+*/}}
 {{- define "pyro-cluster-server.tlsSecret" }}
 {{- if .Values.certManager.enabled }}
-{{- include "pyro-cluster-server.name" . }}-cert
+{{- $digest := include "pyro-cluster-server.identity" . | fromYaml | toJson | sha256sum | trunc 8 }}
+{{- include "pyro-cluster-server.name" . }}-cert-{{ $digest }}
 {{- else }}
 {{- .Values.tls.secret }}
 {{- end }}

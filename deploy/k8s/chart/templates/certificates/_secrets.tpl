@@ -19,6 +19,14 @@ Says which Secrets the pods use, and which of them cert-manager makes. The resul
 {{- dict "raft" $raft "serving" $serving "issuesUsers" $issuesUsers "admin" $admin | toYaml }}
 {{- end }}
 
+{{/* The name of the issuer that has signed the nodes' certificate towards clients. Empty if there is none yet. */}}
+{{- define "pyro-cluster.presentIssuer" }}
+{{- $serving := (include "pyro-cluster.secrets" . | fromYaml).serving }}
+{{- with lookup "v1" "Secret" .Release.Namespace $serving.secret }}
+{{- dig "annotations" "cert-manager.io/issuer-name" "" .metadata }}
+{{- end }}
+{{- end }}
+
 {{/*
 Chooses between a Secret that the values give, one that was made by hand under the default name, and one of
 cert-manager. A cluster keeps the one that it has, because its nodes would not trust a certificate of a new CA.

@@ -15,9 +15,10 @@ and the Issuer here signs with an intermediate CA.
 {{- $root := printf "%s-ca.%s" $name $here }}
 
 {{- $home := ternary $there $here $isShared }}
-{{- if and (lookup "v1" "Secret" $here $serving.secret) (not (lookup "v1" "Secret" $home $root)) }}
+{{- $isInUse := eq (include "pyro-cluster.presentIssuer" .) (print $name "-clients") }}
+{{- if and $isInUse (not (lookup "v1" "Secret" $home $root)) }}
 {{- $copy := printf "kubectl get secret -n %s %s -o yaml | grep -v '^  namespace:' | kubectl create -n %s -f -" (ternary $here $there $isShared) $root $home }}
-{{- fail (printf "the namespace %s lacks the CA that has signed %s, and a new CA would shut out the present clients. Keep certManager.issuerRef if you had one. If you have switched certManager.clusterIssuer, copy the CA:\n\n%s" $home $serving.secret $copy) }}
+{{- fail (printf "the namespace %s lacks the CA that has signed %s, and a new CA would shut out the present clients. If you have switched certManager.clusterIssuer, copy the CA:\n\n%s" $home $serving.secret $copy) }}
 {{- end }}
 
 {{- $signer := $root }}
