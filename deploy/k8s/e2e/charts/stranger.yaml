@@ -5,5 +5,5 @@ replicas: 1
 minReadySeconds: 0
 terminationGracePeriodSeconds: 21
 command: [sleep, "600"]
-volumes: [{name: ca, secret: {secretName: broker-user-shop, items: [{key: ca.crt, path: ca.crt}]}}]
+volumes: [{name: ca, secret: {secretName: broker-serving-cert, items: [{key: ca.crt, path: ca.crt}]}}]
 volumeMounts: [{name: ca, mountPath: /ca}]
