@@ -24,7 +24,8 @@ await_banks() {
 }
 
 deposit_makes() {
-    balance=$(on_node1 call PYRONAME:bank deposit joe 10 --timeout 1m | tr -dc 0-9)
+    # podman-compose 1.0 also prints its own commands to the standard output.
+    balance=$(on_node1 call PYRONAME:bank deposit joe 10 --timeout 1m | tr -d '\r' | grep -x '[0-9][0-9]*' || true)
     if [ "$balance" != "$1" ]; then
         echo "test-compose: the balance is '$balance', want $1" >&2
         exit 1
