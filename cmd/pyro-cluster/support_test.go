@@ -74,7 +74,7 @@ func TestSupportBundle(t *testing.T) {
 		}
 		files := unpack(t, file)
 		for name, part := range map[string]string{
-			"README.txt": "nodes/n1/log.txt", "nodes.json": `"role": "leader"`, "status.json": "All is well", "names.json": `"names": 2`, "history.json": `"registered"`,
+			"README.txt": "nodes/n1/log.txt", "nodes.json": `"role": "leader"`, "status.json": `"ok": true`, "names.json": `"names": 2`, "history.json": `"registered"`,
 			"nodes/n1/log.txt": "ready: clients are served", "nodes/n1/config.json": `"flag": "data-dir"`, "nodes/n1/metrics.txt": "pyro_node_ready 1",
 			"nodes/n1/goroutines.txt": "goroutine profile", "nodes/n1/heap.pprof": "\x1f\x8b", "command.json": `"version"`, "topics.json": "", "groups.json": "{}",
 		} {
