@@ -155,7 +155,7 @@ func TestCannotInstall(t *testing.T) {
 			t.Parallel()
 			program, asked := fakeKubectl(t, test.nodes, test.files...)
 			var stdout, stderr bytes.Buffer
-			err := run(t.Context(), append([]string{"-kubectl", program, "-out", t.TempDir()}, test.args...), noEnv, &stdout, &stderr)
+			err := run(t.Context(), append([]string{"-kubectl", program, "-only", "call", "-out", t.TempDir()}, test.args...), noEnv, &stdout, &stderr)
 			if err == nil || err.Error() != test.want {
 				t.Errorf("got %v\nwant %s", err, test.want)
 			}
@@ -192,7 +192,7 @@ func TestInterrupted(t *testing.T) {
 	defer cancel(nil)
 	var stdout, stderr bytes.Buffer
 	ended := make(chan error, 1)
-	go func() { ended <- run(ctx, []string{"-kubectl", program, "-out", out}, noEnv, &stdout, &stderr) }()
+	go func() { ended <- run(ctx, []string{"-kubectl", program, "-only", "call", "-out", out}, noEnv, &stdout, &stderr) }()
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
 	for !strings.Contains(asked(), "get pods --selector") { // it waits for the pods
