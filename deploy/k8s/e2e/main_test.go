@@ -192,7 +192,9 @@ func TestInterrupted(t *testing.T) {
 	defer cancel(nil)
 	var stdout, stderr bytes.Buffer
 	ended := make(chan error, 1)
-	go func() { ended <- run(ctx, []string{"-kubectl", program, "-only", "call", "-out", out}, noEnv, &stdout, &stderr) }()
+	go func() {
+		ended <- run(ctx, []string{"-kubectl", program, "-only", "call", "-out", out}, noEnv, &stdout, &stderr)
+	}()
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
 	for !strings.Contains(asked(), "get pods --selector") { // it waits for the pods
