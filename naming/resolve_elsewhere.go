@@ -22,7 +22,11 @@ func (c *Client) resolveAt(ctx context.Context, uri python.URI) (python.URI, err
 	bare.Host, bare.Port, bare.Socket = "", 0, ""
 	location := protocol.Location(uri)
 	known := c.Addresses()
-	if slices.Contains(known, location) || (c.hasSecret() && c.isAliasOf(ctx, uri, known)) {
+	if slices.Contains(known, location) {
+		return c.Resolve(ctx, bare)
+	}
+	// Only a client with a secret needs to know an alias, since a node would refuse it there.
+	if c.hasSecret() && c.isAliasOf(ctx, uri, known) {
 		return c.Resolve(ctx, bare)
 	}
 	resolved, err := c.resolveWithoutSecret(ctx, location, bare)

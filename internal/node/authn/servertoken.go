@@ -41,7 +41,9 @@ func (p Policy) WithServerTokens(
 		_, vouched := Issuer(token)
 		// Clients ask the daemon of any server for the details of an object.
 		isService := strings.HasPrefix(object, "Pyro.") && object != "Pyro.Daemon"
-		if token == "" || (p.Secret == nil && !vouched) || handshake != defaultHandshake || isService {
+		canVerify := p.Secret != nil || vouched
+		hasOnlyToken := token != "" && handshake == defaultHandshake
+		if isService || !canVerify || !hasOnlyToken {
 			return p.ValidateHandshake(ctx, handshake)
 		}
 		if vouched {
