@@ -146,7 +146,7 @@ first-day-on-macos: demo
 	$(PYTEST) -o faulthandler_timeout=0 python/tests/guides/first_day_on_macos.py
 
 # These tests move gigabytes, fill limits of the state machine or simulate many runs, which takes the race detector minutes.
-LARGE_TESTS = ^Test(OverloadSparesRegistry|HistoryIsBounded|SessionsBounded|EventIDsAreBounded|CalibrateOutage|Calibrate(Recovery|Compare).*|Calibrate.*Mixes.*|RecoveryAmidSlowCalls|SearchWithFaultsStaysBelowCapacity)$$
+LARGE_TESTS = ^Test(OverloadSparesRegistry|HistoryIsBounded|SessionsBounded|EventIDsAreBounded|CalibrateOutage|CalibrateHarmlessChanges|Calibrate(Recovery|Compare).*|Calibrate.*Mixes.*|RecoveryAmidSlowCalls|SearchWithFaultsStaysBelowCapacity)$$
 
 .PHONY: test-long long-large long-bulky long-unraced long-python
 test-long: cc venv long-large long-python ## the tests that "make test" shortens or leaves out, at their full size

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/fault"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/traffic"
 )
@@ -180,7 +181,7 @@ func TestMarksAndFaults(t *testing.T) {
 	p := &phases{marked: true, faulty: true, begin: func(name string) (_ traffic.Phase, _ error) { names = append(names, name); return }}
 	names = append(names, p.first("1: 100/s"))
 	p.begun("drain")
-	p.begins("kill:leader")
+	p.begins(fault.Spec{Kind: fault.Kill, Target: targetLeader}, 1)
 	p.nextStep("2: 200/s")
 	p.begun("uncordon")
 	want := []string{"1: 100/s, before", "1: 100/s, drain, before", "1: 100/s, drain, during kill:leader", "2: 200/s, drain, during kill:leader", "2: 200/s, uncordon, during kill:leader"}

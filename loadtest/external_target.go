@@ -29,7 +29,7 @@ func (c *Config) canApplyElsewhere() error {
 	var ofProcesses []string
 	var needed []action
 	for _, f := range c.faults {
-		ofNodes := slices.Contains([]string{targetLeader, targetFollower, targetNodes, targetAll}, f.Target)
+		ofNodes := meansOnlyNodes(f.Target) || f.Target == targetAll
 		switch {
 		case f.Kind == fault.Random:
 			errs = append(errs, fmt.Errorf("--fault %s: random faults need --spawn: give kill and pause with every=INTERVAL", f))
@@ -63,13 +63,15 @@ type elsewhere struct {
 	exec    commands
 	timeout time.Duration // limit for each command
 
-	mu        sync.Mutex // protects what follows
-	processes map[string]process
-	broken    map[string]bool // names of the processes that this run has killed, stopped or paused
-	abandoned map[string]bool // the broken processes that this run will not restart
+	mu          sync.Mutex // protects what follows
+	processes   map[string]process
+	broken      map[string]bool // names of the processes that this run has killed, stopped or paused
+	abandoned   map[string]bool // the broken processes that this run will not restart
+	voters      int             // the number of voting nodes when a fault last looked for one
+	mostServers int             // the highest number of live servers that a fault has found
 }
 
-var _ fault.Injector = (*elsewhere)(nil)
+var _ injector = (*elsewhere)(nil)
 
 func newElsewhere(t *target) *elsewhere {
 	return &elsewhere{
@@ -90,6 +92,13 @@ func (e *elsewhere) Resolve(ctx context.Context, s fault.Spec, rng *rand.Rand) (
 	return names, nil
 }
 
+// forgo implements injector.  Resolve reserves nothing.
+func (e *elsewhere) forgo(fault.Spec, []string) {}
+
+func meansOnlyNodes(target string) bool {
+	return target == targetLeader || target == targetFollower || target == targetNodes
+}
+
 // one reports whether a target keyword selects a single process out of several.
 func one(target string) bool {
 	return target == targetReplica || target == targetLeader || target == targetFollower
@@ -102,7 +111,7 @@ func (e *elsewhere) candidates(ctx context.Context, s fault.Spec) ([]string, err
 		return []string{s.Target}, nil // only the user's command can resolve the target
 	}
 	var found []process
-	if !slices.Contains([]string{targetLeader, targetFollower, targetNodes}, s.Target) {
+	if !meansOnlyNodes(s.Target) {
 		list := e.servers
 		if s.Kind.OnLink() {
 			list = e.members // the generator connects only to these
@@ -110,6 +119,11 @@ func (e *elsewhere) candidates(ctx context.Context, s fault.Spec) ([]string, err
 		members, err := list(ctx)
 		if err != nil {
 			return nil, err
+		}
+		if !s.Kind.OnLink() {
+			e.mu.Lock()
+			e.mostServers = max(e.mostServers, countAlive(members))
+			e.mu.Unlock()
 		}
 		primary, hasPrimary := primaryOf(members)
 		anyone := s.Target == targetReplica || s.Target == targetReplicas || s.Target == targetAll
@@ -153,6 +167,10 @@ func (e *elsewhere) nodes(ctx context.Context, target string) ([]process, error)
 	if err != nil {
 		return nil, fmt.Errorf("list the nodes: %w", err)
 	}
+	voters := slices.DeleteFunc(slices.Clone(nodes), func(n naming.NodeInfo) bool { return n.Role == "nonvoter" })
+	e.mu.Lock()
+	e.voters = len(voters)
+	e.mu.Unlock()
 	var found []process
 	for _, n := range nodes {
 		if !meansNode(target, n) {

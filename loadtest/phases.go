@@ -2,9 +2,7 @@ package loadtest
 
 import (
 	"cmp"
-	"context"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -17,19 +15,28 @@ import (
 // phases names the phases of a run.  A name combines the step of the load, the mark set through the
 // control object, and "before", "during" or "after" a fault.
 type phases struct {
-	begin  func(name string) (traffic.Phase, error)
-	settle time.Duration // how long a fault that is over still counts as active
-	faulty bool          // true if the run has faults
-	marked bool          // true if the control object may begin phases
+	begin   func(name string) (traffic.Phase, error)
+	endSpan func() time.Duration
+	settle  time.Duration // how long a fault that is over still counts as active
+	faulty  bool          // true if the run has faults
+	marked  bool          // true if the control object may begin phases
 
-	mu     sync.Mutex // protects what follows
-	step   string     // empty if the load has only one step
-	mark   string
-	marks  int
-	fault  string
-	active int // faults in effect
-	timer  *time.Timer
-	ended  bool
+	mu       sync.Mutex // protects what follows
+	step     string     // empty if the load has only one step
+	mark     string
+	marks    int
+	fault    string
+	spans    []*faultSpan // in the order in which the faults began
+	active   int          // faults that have not settled
+	lastOver string       // the label of the fault that was over last
+	ended    bool
+}
+
+// faultSpan is the time of one fault, from its injection until it has settled.
+type faultSpan struct {
+	spec  fault.Spec
+	to    time.Duration // 0 until the fault has settled
+	timer *time.Timer   // nil until the fault is over
 }
 
 // nameLocked returns the name of the current phase.
@@ -80,15 +87,15 @@ func (p *phases) begun(mark string) (traffic.Phase, error) {
 	return ended, nil
 }
 
-// begins starts the phase of a fault.  It must run before the injection, because callers may notice
-// the fault before it is fully in effect.
-func (p *phases) begins(label string) {
+// begins starts the phase and the span of a fault, and returns their start.  It must run before the
+// injection, because callers may notice the fault before it is fully in effect.
+func (p *phases) begins(s fault.Spec, round int) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.active++
-	p.stopTimerLocked()
-	p.fault = "during " + label
-	p.beginLocked()
+	p.spans = append(p.spans, &faultSpan{spec: s})
+	p.fault = "during " + label(s, round)
+	return p.beginLocked()
 }
 
 // onFault is called when a fault has been injected or undone.
@@ -99,43 +106,49 @@ func (p *phases) onFault(e fault.Event) {
 	// The fault is over, or is permanent.
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.active--
-	p.settleLocked(label(e.Spec, e.Round))
-}
-
-// settleLocked schedules the "after" phase to begin in p.settle, unless a fault is still active.
-func (p *phases) settleLocked(label string) {
-	if p.active > 0 {
+	i := slices.IndexFunc(p.spans, func(s *faultSpan) bool { return s.spec == e.Spec && s.timer == nil })
+	if i < 0 || p.ended {
 		return
 	}
-	p.stopTimerLocked()
-	p.timer = time.AfterFunc(p.settle, func() {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		if p.active == 0 {
-			p.fault = "after " + label
-			p.beginLocked()
-		}
-	})
+	span := p.spans[i]
+	p.lastOver = label(e.Spec, e.Round)
+	span.timer = time.AfterFunc(p.settle, func() { p.onSettled(span) })
 }
 
-func (p *phases) beginLocked() {
-	if !p.ended {
-		_, _ = p.begin(p.nameLocked()) // an error only says that recording is over
+// onSettled ends the span of a fault.  The phase "after" begins unless another fault is still active.
+func (p *phases) onSettled(span *faultSpan) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.ended {
+		return
 	}
+	p.active--
+	if p.active > 0 {
+		span.to = p.endSpan()
+		return
+	}
+	p.fault = "after " + p.lastOver
+	span.to = p.beginLocked()
 }
 
-// end stops the timer: no phase begins any more.
+// beginLocked begins a phase, and returns the time of that.
+func (p *phases) beginLocked() time.Duration {
+	ended, err := p.begin(p.nameLocked())
+	if err != nil { // the recording is over
+		return p.endSpan()
+	}
+	return ended.To
+}
+
+// end is called when the recording is over.  No span changes any more.
 func (p *phases) end() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.ended = true
-	p.stopTimerLocked()
-}
-
-func (p *phases) stopTimerLocked() {
-	if p.timer != nil {
-		p.timer.Stop()
+	for _, span := range p.spans {
+		if span.timer != nil {
+			span.timer.Stop()
+		}
 	}
 }
 
@@ -146,27 +159,4 @@ func label(s fault.Spec, round int) string {
 		text += fmt.Sprintf(" #%d", round)
 	}
 	return text
-}
-
-// watched is an injector that calls begins just before each fault is injected.
-type watched struct {
-	fault.Injector
-	begins func(s fault.Spec, round int, targets []string)
-
-	mu     sync.Mutex         // protects what follows
-	rounds map[fault.Spec]int // number of rounds so far
-}
-
-// Resolve implements [fault.Injector].  It is called once per round, just before the injection.
-func (w *watched) Resolve(ctx context.Context, s fault.Spec, rng *rand.Rand) ([]string, error) {
-	targets, err := w.Injector.Resolve(ctx, s, rng)
-	if err != nil {
-		return nil, err
-	}
-	w.mu.Lock()
-	w.rounds[s]++
-	round := w.rounds[s]
-	w.mu.Unlock()
-	w.begins(s, round, targets)
-	return targets, nil
 }

@@ -30,6 +30,9 @@ const (
 // awaitPrograms returns when every copy of a program serves, except those that a fault keeps down.
 func (w *testbed) awaitPrograms(ctx context.Context) error {
 	for _, p := range w.cfg.programs {
+		if p.ready == "" && !w.hasQuorum() {
+			continue // only the nodes could tell
+		}
 		if err := w.awaitProgram(ctx, p); err != nil {
 			return err
 		}
@@ -148,17 +151,21 @@ func (w *testbed) listeningServers(ctx context.Context, p *program) []python.URI
 	var uris []python.URI
 	_ = poll(ctx, func(ctx context.Context) error {
 		s, err := w.service(ctx, p.name)
-		if err != nil {
-			return err
-		}
-		for _, m := range s.members {
-			_, address := m.URI.Address()
-			if askPort(ctx, address) == nil {
-				uris = append(uris, m.URI)
-			}
-		}
-		return nil
+		uris = listening(ctx, s.members)
+		return err
 	})
+	return uris
+}
+
+// listening returns the members that accept a connection.
+func listening(ctx context.Context, members []failover.Member) []python.URI {
+	var uris []python.URI
+	for _, m := range members {
+		_, address := m.URI.Address()
+		if askPort(ctx, address) == nil {
+			uris = append(uris, m.URI)
+		}
+	}
 	return uris
 }
 

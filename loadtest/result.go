@@ -33,14 +33,14 @@ func (r *run) report(ctx context.Context, m *measurement, members []failover.Mem
 		DroppedSLO:  c.DroppedSLO,
 		Problems:    []string{},
 	}
+	rep.RecordingStarted = m.started.UTC()
+	rep.Load.To = min(rep.Total.To, rep.Load.DurationS)
 	for _, member := range members {
 		rep.Target.Members = append(rep.Target.Members, member.URI.String())
 	}
 	for i, p := range m.record.Phases {
 		rep.Phases = append(rep.Phases, phase(p))
-		for _, work := range slices.Sorted(maps.Keys(p.Stragglers)) {
-			rep.Stragglers = append(rep.Stragglers, report.Stragglers{Phase: i, Work: work, Counts: countsOf(p.Stragglers[work])})
-		}
+		rep.Stragglers = append(rep.Stragglers, stragglersOf(i, p.Stragglers)...)
 	}
 	for _, i := range m.record.Intervals {
 		rep.Intervals = append(rep.Intervals, interval(i))
@@ -66,7 +66,7 @@ func (r *run) doubts(m *measurement) {
 		}
 	}
 	if m.short != nil {
-		r.problem(true, "cut short after %v: %v", (m.record.Total.To - m.record.Total.From).Round(10*time.Millisecond), m.short)
+		r.cutShort("cut short after %v: %v", (m.record.Total.To - m.record.Total.From).Round(10*time.Millisecond), m.short)
 		return
 	}
 	total := m.record.Total
@@ -186,6 +186,14 @@ func phase(p traffic.Phase) report.Phase {
 	return report.Phase{
 		Name: p.Name, From: p.From.Seconds(), To: p.To.Seconds(), Rate: p.Rate, Counts: countsOf(p.Counts), FirstGoodMS: first,
 	}
+}
+
+func stragglersOf(phase int, byWork map[string]traffic.Counts) []report.Stragglers {
+	var all []report.Stragglers
+	for _, work := range slices.Sorted(maps.Keys(byWork)) {
+		all = append(all, report.Stragglers{Phase: phase, Work: work, Counts: countsOf(byWork[work])})
+	}
+	return all
 }
 
 func interval(i traffic.Interval) report.Interval {

@@ -69,6 +69,13 @@ func (d *deployer) Inject(ctx context.Context, s fault.Spec, name string) (func(
 	return d.testbedInjector.Inject(ctx, s, name)
 }
 
+// forgo implements injector.
+func (d *deployer) forgo(s fault.Spec, names []string) {
+	if !s.Kind.IsRolling() && !s.Kind.OnLink() {
+		d.claim(-1, names...)
+	}
+}
+
 // replaceInTurn replaces a process as soon as no other fault keeps it down or paused.
 func (d *deployer) replaceInTurn(ctx context.Context, s fault.Spec, name string) error {
 	for !d.takeTurn(name) {

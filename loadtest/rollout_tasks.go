@@ -8,6 +8,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/loadtest/fault"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/script"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/ledger"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
 )
 
@@ -56,17 +57,26 @@ func (s *scriptRun) afterDeployment(e fault.Event) {
 }
 
 // tryLastVersion repeats the preflight, since the load may have ended before a task met the version that
-// was deployed last.  A fault that keeps a process down for good is reason enough for a task to fail.
-func (r *run) tryLastVersion(ctx context.Context) {
-	if len(r.cfg.rollouts()) == 0 || slices.ContainsFunc(r.cfg.faults, isPermanent) {
+// was deployed last.
+func (r *run) tryLastVersion(ctx context.Context, probe func(Work) func(context.Context, ledger.ID) error) {
+	if r.deployed == nil {
 		return
 	}
 	for _, w := range r.cfg.works {
-		if err := preflight(ctx, r.cfg.Timeout, r.probeTask(w, script.Wrong)); err != nil {
-			r.problem(true, "%s does not work after %s: %v", w, r.script.coverage.deployedBy, err)
+		err := preflight(ctx, r.cfg.Timeout, probe(w))
+		if err == nil {
+			continue
+		}
+		if ctx.Err() != nil {
+			r.cutShort("cut short while %s was tried after %s: %v", w, r.deployed, context.Cause(ctx))
+			return
+		}
+		if outage := r.injector.outage(ctx); outage != "" {
+			r.warnings = append(r.warnings, fmt.Sprintf("%s could not be tested after %s, because faults have left %s: %v", w, r.deployed, outage, err))
+		} else {
+			r.problem(true, "%s does not work after %s: %v", w, r.deployed, err)
 		}
 	}
-	r.script.coverage.end(r.script.Counts())
 }
 
 // warnOfIdleCanaries names the replicated objects of which only some copies got the next version.

@@ -42,26 +42,30 @@ type run struct {
 	id       uint64                  // part of every call id
 	abort    context.CancelCauseFunc // cuts the run short
 
-	testbed *testbed // the testbed; nil if the target is external
-	target  *target
-	client  caller // makes the calls to target
-	pythons []*pyclient.Process
-	script  *scriptRun // nil without a script
-	started time.Time
-	journal *ledger.Journal // nil: the servers keep no ledger files
-	counter *counter.Client // nil unless the target is a replicated counter, which has its own journal
-	events  *events.Client  // nil unless the workload is publish
-	topic   *topic.Topic
-	phases  *phases
-	control *control // nil without --control
-	rest    *rest    // nil unless the run is one of several trials on the same target
+	testbed  *testbed // the testbed; nil if the target is external
+	target   *target
+	client   caller // makes the calls to target
+	pythons  []*pyclient.Process
+	script   *scriptRun // nil without a script
+	started  time.Time
+	journal  *ledger.Journal // nil: the servers keep no ledger files
+	counter  *counter.Client // nil unless the target is a replicated counter, which has its own journal
+	events   *events.Client  // nil unless the workload is publish
+	topic    *topic.Topic
+	phases   *phases
+	injector injector // nil until the schedule begins, and without faults
+	control  *control // nil without --control
+	rest     *rest    // nil unless the run is one of several trials on the same target
 
 	mu         sync.Mutex // protects what follows, and orders calls of progress
 	faults     []report.Fault
+	deployed   *fault.Spec     // the last rollout or rollback; nil if there was none
 	failures   map[string]bool // the kinds of errors so far
 	problems   []string
+	warnings   []string
 	causes     []error // the errors that the problems quote
 	fatal      bool    // a problem that fails the run whatever its SLO
+	isCutShort bool    // an error or a signal has ended the load or the checks
 	overloaded bool    // like fatal, but a lower rate may pass
 }
 
@@ -119,6 +123,11 @@ func (r *run) execute(ctx context.Context) (_ *report.Report, err error) {
 	if err != nil {
 		return nil, err
 	}
+	return r.loadAndEvaluate(ctx, on, members)
+}
+
+// loadAndEvaluate is the part of a run that follows the preflight.
+func (r *run) loadAndEvaluate(ctx context.Context, on endpoints, members []failover.Member) (*report.Report, error) {
 	baselines, err := r.baselines(ctx)
 	if err != nil {
 		return nil, err
@@ -132,6 +141,8 @@ func (r *run) execute(ctx context.Context) (_ *report.Report, err error) {
 	rep.Baselines = compareBaselines(baselines, rep.Phases)
 	if r.script != nil {
 		r.concludeScript(ctx, m, rep)
+	} else if r.cfg.Call != "" && m.short == nil {
+		r.tryLastVersion(ctx, func(w Work) func(context.Context, ledger.ID) error { return w.kind().make(w, on) })
 	}
 	r.evaluate(ctx, rep)
 	return rep, nil
@@ -169,6 +180,14 @@ func (r *run) problem(fatal bool, format string, args ...any) {
 			r.causes = append(r.causes, cause)
 		}
 	}
+}
+
+// cutShort notes a problem that has ended the load or the checks.
+func (r *run) cutShort(format string, args ...any) {
+	r.problem(true, format, args...)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.isCutShort = true
 }
 
 // overload notes a problem that fails the run, and that too high a rate can cause.
@@ -296,6 +315,7 @@ func (r *run) checkLedger(ctx context.Context, members []failover.Member) error 
 
 // measurement is the raw result of the load.
 type measurement struct {
+	started time.Time // the start of the recording
 	record  traffic.Record
 	summary traffic.Summary
 	cpu     time.Duration // CPU time of this process and of the script, if any
@@ -316,19 +336,19 @@ func (r *run) measure(ctx context.Context, on endpoints) (*measurement, error) {
 		works, names = append(works, w.traffic(on)), append(names, w.String())
 	}
 	rec := traffic.NewRecorder(traffic.RecorderOptions{Interval: c.interval(), Works: names, First: first, OnInterval: r.onInterval})
-	r.phases.begin = rec.Begin
+	r.phases.begin, r.phases.endSpan = rec.Begin, rec.EndSpan
 
 	load, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	faults := make(chan error, 1) // one result, read once
-	over, stopFaults := context.WithCancel(load)
+	recording, stopFaults := context.WithCancel(load)
 	defer stopFaults()
 	endControl, err := r.serveControl(rec, cancel)
 	if err != nil {
 		return nil, err
 	}
 	defer endControl()
-	go func() { faults <- r.breakThings(ctx, over, rec, cancel) }()
+	go func() { faults <- r.breakThings(ctx, recording, rec, cancel) }()
 
 	m := &measurement{}
 	before := cpuTime()
@@ -339,6 +359,7 @@ func (r *run) measure(ctx context.Context, on endpoints) (*measurement, error) {
 	}
 	r.phases.end()
 	stopFaults()
+	m.started = time.Now().Add(-rec.Elapsed())
 	loadLength := min(rec.Elapsed(), c.Length())
 	broken := r.awaitFaults(faults)
 	switch {
@@ -357,6 +378,7 @@ func (r *run) measure(ctx context.Context, on endpoints) (*measurement, error) {
 		r.doubtSchedule(loadLength)
 	}
 	m.summary, m.record = summary, rec.Record()
+	r.closeSpans(m.record)
 	return m, nil
 }
 

@@ -1,7 +1,10 @@
 package loadtest
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -11,40 +14,100 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/loadtest/traffic"
 )
 
+// errLoadEnded is why no more fault begins.
+var errLoadEnded = errors.New("the load has ended")
+
+// injector injects the faults of a run, into spawned processes or into a deployment.
+type injector interface {
+	fault.Injector
+	// forgo is called in place of Inject, for targets that Resolve has returned too late.
+	forgo(s fault.Spec, targets []string)
+	// outage says how permanent faults have made calls impossible.  It is empty if they have not.
+	outage(ctx context.Context) string
+}
+
+func (r *run) newInjector(load context.Context, rec *traffic.Recorder) injector {
+	if r.testbed == nil {
+		return newElsewhere(r.target)
+	}
+	onReplace := func(s fault.Spec, name string) func() { return r.onReplace(s, name, rec.Elapsed) }
+	return newDeployer(testbedInjector{testbed: r.testbed, loadEnded: load.Done()}, onReplace)
+}
+
 // breakThings runs the fault schedule from the start of recording, and begins a phase for each step
-// and fault.  A fault that cannot be injected ends the run.  No fault begins after load has ended,
-// but only the end of ctx interrupts a running fault.
-func (r *run) breakThings(ctx, load context.Context, rec *traffic.Recorder, cancel context.CancelCauseFunc) error {
+// and fault.  A fault that cannot be injected ends the run.  No fault begins after the load, but only
+// the end of ctx interrupts a running fault.
+func (r *run) breakThings(ctx, recording context.Context, rec *traffic.Recorder, cancel context.CancelCauseFunc) error {
 	select {
 	case <-rec.Started():
-	case <-load.Done():
+	case <-recording.Done():
 		return nil
 	}
+	// The recording goes on after the load, until the slowest call has ended.
+	load, endLoad := context.WithTimeoutCause(recording, r.cfg.Length()-rec.Elapsed(), errLoadEnded)
+	defer endLoad()
 	var steps sync.WaitGroup
 	defer steps.Wait()
 	steps.Go(func() { r.followSteps(load) })
 	if len(r.cfg.faults) == 0 {
 		return nil
 	}
-	var in fault.Injector
-	if r.testbed != nil {
-		onReplace := func(s fault.Spec, name string) func() { return r.onReplace(s, name, rec.Elapsed) }
-		in = newDeployer(testbedInjector{testbed: r.testbed, loadEnded: load.Done()}, onReplace)
-	} else {
-		in = newElsewhere(r.target)
+	if r.injector == nil {
+		r.injector = r.newInjector(load, rec)
 	}
-	in = &watched{Injector: in, rounds: map[fault.Spec]int{}, begins: func(s fault.Spec, round int, targets []string) {
-		r.phases.begins(label(s, round))
-		r.script.beforeDeployment(s)
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		r.faults = append(r.faults, report.Fault{Spec: s.String(), Round: round, Targets: targets, At: rec.Elapsed().Seconds(), Healed: -1})
-	}}
+	in := &watched{injector: r.injector, load: load, rounds: map[fault.Spec]int{}, begins: r.beforeFault}
 	err := fault.RunDuring(ctx, load, r.cfg.faults, r.cfg.Length(), r.cfg.Seed, in, func(e fault.Event) { r.onFault(e, rec.Elapsed()) })
 	if err != nil {
 		cancel(err)
 	}
 	return err
+}
+
+// watched is an injector that calls begins just before each fault is injected.
+type watched struct {
+	injector
+	load   context.Context
+	begins func(s fault.Spec, round int, targets []string)
+
+	mu     sync.Mutex         // protects rounds, and orders the calls of begins
+	rounds map[fault.Spec]int // number of rounds so far
+}
+
+// Resolve implements [fault.Injector].  It is called once per round, just before the injection.
+func (w *watched) Resolve(ctx context.Context, s fault.Spec, rng *rand.Rand) ([]string, error) {
+	targets, err := w.injector.Resolve(ctx, s, rng)
+	if err != nil {
+		return nil, err
+	}
+	if w.load.Err() != nil { // the fault has waited for its target, as for a new primary
+		w.forgo(s, targets)
+		return nil, context.Cause(w.load)
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.rounds[s]++
+	w.begins(s, w.rounds[s], targets)
+	return targets, nil
+}
+
+func (r *run) beforeFault(s fault.Spec, round int, targets []string) {
+	at := r.phases.begins(s, round)
+	r.script.beforeDeployment(s)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.faults = append(r.faults, report.Fault{Spec: s.String(), Round: round, Targets: targets, At: at.Seconds(), Healed: -1})
+}
+
+// closeSpans gives each fault the end of its span, which is at the latest that of the recording.
+func (r *run) closeSpans(record traffic.Record) {
+	for i, span := range r.phases.spans {
+		end := min(cmp.Or(span.to, record.Total.To), record.Total.To)
+		r.faults[i].Settled = end.Seconds()
+		within := slices.IndexFunc(record.Phases, func(p traffic.Phase) bool { return p.From < end && end < p.To })
+		if within >= 0 {
+			r.faults[i].Stragglers = stragglersOf(within, record.Stragglers[end])
+		}
+	}
 }
 
 func (r *run) onFault(e fault.Event, at time.Duration) {
@@ -53,6 +116,9 @@ func (r *run) onFault(e fault.Event, at time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.progress.Fault(e)
+	if e.Spec.Kind.IsRolling() {
+		r.deployed = &e.Spec
+	}
 	for i := range r.faults {
 		f := &r.faults[i]
 		switch same := f.Spec == e.Spec.String() && f.Round == e.Round; {

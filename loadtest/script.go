@@ -11,7 +11,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/fault"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/script"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/ledger"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
@@ -188,7 +190,7 @@ func (r *run) finishChecks(ctx context.Context) {
 		return
 	}
 	if err := r.awaitQuiet(ctx); err != nil {
-		r.problem(true, "the run could not be finished: %v", err)
+		r.cutShort("the run could not be finished: %v", err)
 		return
 	}
 	for i, name := range slices.Backward(s.Checks) {
@@ -196,7 +198,7 @@ func (r *run) finishChecks(ctx context.Context) {
 		check := report.Check{Want: name, Got: "passed", OK: true}
 		err := s.FinishCheck(ctx, i)
 		if ctx.Err() != nil {
-			r.problem(true, "cut short in the check %s: %v", name, context.Cause(ctx))
+			r.cutShort("cut short in the check %s: %v", name, context.Cause(ctx))
 			return
 		}
 		if err != nil {
@@ -225,7 +227,8 @@ func (r *run) awaitQuiet(ctx context.Context) error {
 			break
 		}
 	}
-	r.tryLastVersion(ctx)
+	r.tryLastVersion(ctx, func(w Work) func(context.Context, ledger.ID) error { return r.probeTask(w, script.Wrong) })
+	s.coverage.end(s.Counts())
 	waiting, cancel := context.WithTimeout(ctx, s.rest.recoveryTimeout)
 	defer cancel()
 	if running := s.AwaitTasks(waiting); running > 0 {
@@ -239,7 +242,8 @@ func (r *run) awaitServers(ctx context.Context) error {
 	if r.testbed != nil {
 		return r.testbed.awaitPrograms(ctx)
 	}
-	if r.cfg.Target == "" || len(r.cfg.faults) == 0 || slices.ContainsFunc(r.cfg.faults, isPermanent) {
+	mayEndServer := func(f fault.Spec) bool { return isPermanent(f) && !meansOnlyNodes(f.Target) }
+	if r.cfg.Target == "" || r.injector == nil || slices.ContainsFunc(r.cfg.faults, mayEndServer) || r.injector.outage(ctx) != "" {
 		return nil
 	}
 	return poll(ctx, func(ctx context.Context) error {
@@ -254,13 +258,17 @@ func (r *run) awaitServers(ctx context.Context) error {
 // countServers returns the number of processes that serve an external target now.
 func (t *target) countServers(ctx context.Context) (int, error) {
 	servers, err := t.servers(ctx)
+	return countAlive(servers), err
+}
+
+func countAlive(members []failover.Member) int {
 	alive := 0
-	for _, s := range servers {
-		if s.Alive {
+	for _, m := range members {
+		if m.Alive {
 			alive++
 		}
 	}
-	return alive, err
+	return alive
 }
 
 func (s *scriptRun) describeCounts() string {

@@ -29,6 +29,8 @@ func (r *run) evaluate(ctx context.Context, rep *report.Report) {
 	}
 	rep.SLO = r.cfg.slo.Judge(rep)
 	rep.Problems = append(rep.Problems, r.problems...)
+	rep.Warnings = append(rep.Warnings, r.warnings...)
+	rep.CutShort = r.isCutShort
 	rep.OK = !r.fatal && !r.overloaded
 	for _, c := range rep.SLO {
 		rep.OK = rep.OK && c.OK

@@ -43,7 +43,8 @@ func Run(ctx context.Context, specs []Spec, length time.Duration, seed uint64, i
 
 // RunDuring is like [Run], but tells the regular end of the load from an abort, which is the end of
 // ctx.  Once load has ended, no fault begins and the active ones are healed.  A fault of processes
-// that has begun is completed, for as long as the injector needs.
+// that has begun is completed, for as long as the injector needs.  If Resolve returns the cause of
+// load, the fault has not begun, and has no event.
 func RunDuring(ctx, load context.Context, specs []Spec, length time.Duration, seed uint64, in Injector, on func(Event)) error {
 	rounds, err := plan(specs, length)
 	if err != nil {
@@ -59,7 +60,7 @@ func RunDuring(ctx, load context.Context, specs []Spec, length time.Duration, se
 	defer stop()
 	r := &runner{
 		in: in, on: on, seed: seed, start: time.Now(), end: end, busy: make([]atomic.Bool, len(specs)),
-		loaded: loaded, running: running, undoing: undoing,
+		load: load, loaded: loaded, running: running, undoing: undoing,
 	}
 	var rolling, others []round
 	for _, f := range rounds {
@@ -95,6 +96,7 @@ type runner struct {
 	active sync.WaitGroup          // goroutines that schedule, inject and heal faults
 	busy   []atomic.Bool           // busy[i] is true while a round of the Random spec i is in flight
 
+	load    context.Context // the caller's, which ends a moment before loaded
 	loaded  context.Context // ends with the load, or with running
 	running context.Context // ends when the run is aborted, or a fault has failed
 	undoing context.Context // ends undoTimeout after running
@@ -172,6 +174,10 @@ func (r *runner) inject(f round, rng *rand.Rand) life {
 	start := time.Now()
 	l := life{round: f}
 	targets, err := r.in.Resolve(ctx, f.spec, rng)
+	hasLoadEnded := r.load.Err() != nil && r.running.Err() == nil
+	if hasLoadEnded && errors.Is(err, context.Cause(r.load)) {
+		return l
+	}
 	if err == nil && len(targets) == 0 {
 		err = errors.New("there is no " + f.spec.Target)
 	}

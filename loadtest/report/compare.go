@@ -93,6 +93,9 @@ func margin(figure string) float64 {
 //
 // A phase in which no call ended on one side is worse there.  For a script, p50, p99 and errors are also
 // compared for each task, and one more wrong answer or failed check is worse.
+//
+// B is worse in the figure "failed-runs" if it alone was cut short, or failed for another reason than its
+// SLO or its rate.  If either side was cut short, no other figure is the same or better.
 func Compare(a, b *Report) ([]Difference, error) {
 	if err := sameKind(a, b, "A", "B"); err != nil {
 		return nil, fmt.Errorf("report: compare: %w", err)
@@ -119,7 +122,13 @@ func Compare(a, b *Report) ([]Difference, error) {
 			found = append(found, Difference{Phase: p.Name, Figure: "rate", B: p.Rate, Verdict: OnlyOne})
 		}
 	}
-	return slices.Concat(found, compareLedgers(a.Ledger, b.Ledger), compareScripts([]*Report{a}, []*Report{b})), nil
+	return withWholeRuns(found, []*Report{a}, []*Report{b}), nil
+}
+
+// withWholeRuns adds the figures of the whole runs to those of their phases.
+func withWholeRuns(ofPhases []Difference, a, b []*Report) []Difference {
+	found := slices.Concat(ofPhases, compareLedgers(worstLedger(a), worstLedger(b)), compareScripts(a, b))
+	return withFailedRuns(found, a, b)
 }
 
 // sameKind returns an error if two runs are not comparable.

@@ -64,7 +64,7 @@ func CompareRuns(a, b []*Report) ([]Difference, error) {
 		}
 		found = append(found, m.confirmed(d, a, b))
 	}
-	return slices.Concat(found, compareLedgers(worstLedger(a), worstLedger(b)), compareScripts(a, b)), nil
+	return withWholeRuns(found, a, b), nil
 }
 
 // metric identifies a value across runs.

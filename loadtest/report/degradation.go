@@ -118,8 +118,7 @@ func (n normalService) lastingSeconds() float64 {
 func (n normalService) extremes(intervals []Interval) []degradation {
 	var found []degradation
 	for _, v := range intervals {
-		// A call is recorded when it ends, so the degradation began when its caller began to wait.
-		d := degradation{began: min(v.From, v.To-max(v.GapMS/1e3, v.Latency.Max/1e6)), ended: v.To}
+		d := degradation{began: v.waitBegan(), ended: v.To}
 		switch {
 		case !likely(float64(v.Failed()), float64(v.ended()), n.errorRate):
 			d.evidence = failing
@@ -130,6 +129,9 @@ func (n normalService) extremes(intervals []Interval) []degradation {
 	}
 	return found
 }
+
+// waitBegan returns when the callers of an interval began to wait, since a call is recorded when it ends.
+func (v Interval) waitBegan() float64 { return min(v.From, v.To-max(v.GapMS/1e3, v.Latency.Max/1e6)) }
 
 // hasExtremeCalls reports whether an interval has calls that are far slower than any normal one.  One
 // among many does not count, since a long tail sets a new record now and then.
@@ -184,7 +186,7 @@ func (n normalService) silences(intervals []Interval) []degradation {
 			from = v.To
 		case i < len(n.intervals):
 			usual = max(usual, silence)
-		case v.To <= n.load.DurationS && silence > extremeFactor*usual:
+		case v.To <= n.load.end() && silence > extremeFactor*usual:
 			d := degradation{began: from, ended: v.To}
 			if silence >= n.lastingSeconds() {
 				d.evidence = lasting
@@ -198,6 +200,14 @@ func (n normalService) silences(intervals []Interval) []degradation {
 // A symptom examines an interval.  It returns the trials that the interval counts as, all of which are
 // hits if it has the symptom.
 type symptom func(v Interval) tally
+
+func (examine symptom) each(intervals []Interval) []tally {
+	results := make([]tally, len(intervals))
+	for i, v := range intervals {
+		results[i] = examine(v)
+	}
+	return results
+}
 
 // symptoms returns the signs of degradation that need a test of significance, since normal intervals
 // have them too.
@@ -220,7 +230,7 @@ func (n normalService) symptoms() []symptom {
 
 // starvation is the symptom of an interval with under half of the normal replies.
 func (n normalService) starvation(v Interval) tally {
-	length := max(0, min(v.To, n.load.DurationS)-v.From)
+	length := max(0, min(v.To, n.load.end())-max(v.From, n.load.From))
 	expected := n.expectedRate(v.From+length/2) * length
 	return outcome(float64(v.replies()) < expected/extremeFactor, min(length/trialSeconds, expected))
 }
@@ -238,67 +248,53 @@ func (n normalService) stretches(intervals []Interval) []degradation {
 	symptoms := n.symptoms()
 	var found []degradation
 	for _, examine := range symptoms {
-		var normal tally
-		for _, v := range n.intervals {
-			normal = normal.plus(examine(v))
-		}
-		results := make([]tally, len(intervals))
-		for i, v := range intervals {
-			results[i] = examine(v)
-		}
+		normal, results := sumOf(examine.each(n.intervals)), examine.each(intervals)
 		// Bonferroni's correction, since a stretch can have any of the symptoms, and begin at any trial.
 		level := significance / (float64(len(symptoms)) * max(1, sumOf(results).trials))
-		found = append(found, n.significantStretches(intervals, results, normal, level)...)
+		isSignificant := func(stretch tally) bool { return stretch.chanceOfExcess(normal) <= level }
+		search := stretchSearch{normal: normal, rises: risesOfSymptoms, isSignificant: isSignificant}
+		for _, stretch := range search.find(intervals, results) {
+			found = append(found, n.degradationsOf(stretch)...)
+		}
 	}
 	return found
 }
 
-// significantStretches tests the most conspicuous stretch, and if that is significant, the intervals
-// before it and after it in the same way.  results has the tally of each interval.
-func (n normalService) significantStretches(intervals []Interval, results []tally, normal tally, level float64) []degradation {
-	from, to := mostConspicuous(results, normal)
-	if sumOf(results[from:to]).chanceOfExcess(normal) > level {
-		return nil
+// degradationsOf returns a degradation for each interval of a significant stretch.
+func (n normalService) degradationsOf(stretch []Interval) []degradation {
+	var seconds float64
+	for _, v := range stretch {
+		seconds += v.To - v.From
+	}
+	kind := brief
+	if math.Round(seconds*1e3) >= n.lastingSeconds()*1e3 {
+		kind = lasting
 	}
 	var found []degradation
-	var seconds float64
-	for i := from; i < to; i++ {
-		if v := intervals[i]; results[i].hits > 0 {
-			found = append(found, degradation{began: v.From - n.latency.P50/1e6, ended: v.To})
-			seconds += v.To - v.From
-		}
+	for _, v := range stretch {
+		found = append(found, degradation{began: v.From - n.latency.P50/1e6, ended: v.To, evidence: kind})
 	}
-	if math.Round(seconds*1e3) >= n.lastingSeconds()*1e3 {
-		for i := range found {
-			found[i].evidence = lasting
-		}
-	}
-	return slices.Concat(
-		n.significantStretches(intervals[:from], results[:from], normal, level),
-		found,
-		n.significantStretches(intervals[to:], results[to:], normal, level),
-	)
+	return found
 }
 
-// mostConspicuous returns the bounds of the stretch whose hits are the least likely to be normal.  For
-// each of some raised shares of hits it runs a CUSUM, which adds up the log-likelihood ratio and starts
-// anew when that is negative.
-func mostConspicuous(results []tally, normal tally) (from, to int) {
-	usual := (normal.hits + 1) / (normal.trials + 2) // Laplace's estimate, which is never 0 or 1
-	best := 0.0
-	for _, rise := range []float64{0.1, 0.25, 0.5, 0.75, 0.95} {
-		raised := usual + rise*(1-usual)
-		hitScore, missScore := math.Log(raised/usual), math.Log(1-rise)
-		start, score := 0, 0.0
-		for i, t := range results {
-			score += t.hits*hitScore + (t.trials-t.hits)*missScore
-			if score <= 0 {
-				start, score = i+1, 0
-			}
-			if score > best {
-				best, from, to = score, start, i+1
-			}
-		}
+// failingStretches returns the intervals with failed calls, within stretches that have more of them than
+// the normal error rate explains.  At a low rate, a single interval has too few calls to show that.
+func (n normalService) failingStretches(intervals []Interval) []degradation {
+	if n.errorRate == 0 {
+		return nil // every failure is among the extremes
 	}
-	return from, to
+	failures := symptom(func(v Interval) tally { return tally{hits: float64(v.Failed()), trials: float64(v.ended())} })
+	before := failures.each(n.intervals)
+	normal, burst := sumOf(before), burstSize(before)
+	search := stretchSearch{normal: normal, rises: risesOfFailures, isSignificant: func(stretch tally) bool {
+		stretch = stretch.dividedBy(burst)
+		// The first test is strict enough for a stretch that may begin anywhere.  The second allows for a
+		// normal error rate that is known only from a few failures.
+		return !likely(stretch.hits, stretch.trials, n.errorRate) && stretch.chanceOfExcess(normal.dividedBy(burst)) <= significance
+	}}
+	var found []degradation
+	for _, v := range slices.Concat(search.find(intervals, failures.each(intervals))...) {
+		found = append(found, degradation{began: v.waitBegan(), ended: v.To, evidence: failing})
+	}
+	return found
 }

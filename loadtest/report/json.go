@@ -8,6 +8,8 @@ import (
 	"io"
 	"math"
 	"reflect"
+	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/text/textfile"
@@ -75,14 +77,22 @@ func (r *Report) complete() *Report {
 			w.Intervals = completed(w.Intervals, func(i *Interval) { i.complete() })
 		}
 	})
-	if c.Stragglers != nil {
-		c.Stragglers = completed(c.Stragglers, func(s *Stragglers) { s.complete() })
-	}
+	c.Stragglers = completedStragglers(c.Stragglers)
 	c.Script = c.Script.completed()
 	c.Baselines = completed(c.Baselines, func(b *Baseline) { b.complete() })
 	c.Intervals = completed(c.Intervals, func(i *Interval) { i.complete() })
-	c.Faults = completed(c.Faults, func(f *Fault) { f.Targets = notNil(f.Targets) })
+	c.Faults = completed(c.Faults, func(f *Fault) {
+		f.Targets = notNil(f.Targets)
+		f.Stragglers = completedStragglers(f.Stragglers)
+	})
 	return &c
+}
+
+func completedStragglers(all []Stragglers) []Stragglers {
+	if all == nil {
+		return nil
+	}
+	return completed(all, func(s *Stragglers) { s.complete() })
 }
 
 func (c *Counts) complete() {
@@ -135,11 +145,15 @@ func read(r io.Reader, limit int64) (*Report, error) {
 		return nil, fmt.Errorf("report: %w", jsonError(err))
 	}
 	rep = rep.complete()
+	rep.CutShort = rep.CutShort || slices.ContainsFunc(rep.Problems, cutShortProblem.MatchString)
 	if err := rep.check(); err != nil {
 		return nil, fmt.Errorf("report: %w", err)
 	}
 	return rep, nil
 }
+
+// cutShortProblem matches the problems by which releases up to 0.7 marked a run that was cut short.
+var cutShortProblem = regexp.MustCompile(`^(generator \d+: )*(cut short|the run could not be finished)`)
 
 // checkSchema checks the schema field alone.  It runs first, since a file of another schema may not
 // decode into a Report.

@@ -19,8 +19,9 @@ import (
 // Calls, errors and ledgers are added, rates, callers, steps and CPU time too; histograms are
 // merged, so that quantiles are those of all calls; the longest gap and the soonest first
 // successful call are those of any generator.  An interval is added to the first report's interval
-// that contains its midpoint, by the time since recording began; if the generators started further
-// apart than an interval, that is noted as a problem.  Faults that several generators report are
+// that is nearest to its midpoint.  That goes by the generators' clocks, or by the time since each began
+// to record if several have injected faults.  If they began further apart than an interval, that is noted as a
+// problem.  Faults that several generators report are
 // kept once.  Environment, command, seed and start are those of the first report.  Baselines are
 // left out, as they ran on the generators one by one.  The conditions of the SLO are evaluated anew
 // for the sum.  The sum is OK if they hold and no generator had a problem that failed its run; that
@@ -34,7 +35,7 @@ func Merge(reports ...*Report) (*Report, error) {
 			return nil, fmt.Errorf("report: merge: report %d: %w", i+1, err)
 		}
 	}
-	reports, err := followInjector(reports)
+	reports, err := align(reports)
 	if err != nil {
 		return nil, fmt.Errorf("report: merge: %w", err)
 	}
@@ -90,7 +91,8 @@ func mergeable(a, b *Report) error {
 			return fmt.Errorf("%s is %q, that of the first is %q: merge runs of one command", c.what, c.b, c.a)
 		}
 	}
-	apart := b.Started.Sub(a.Started).Abs()
+	offset, _ := b.offsetFrom(a)
+	apart := offset.Abs()
 	if length := time.Duration(a.Load.DurationS * float64(time.Second)); apart > length {
 		return fmt.Errorf("it started %v apart from the first, and the run is %v long: they did not run at the same time", apart, length)
 	}
@@ -120,6 +122,8 @@ func (m *merger) load() {
 	l.Steps = slices.Clone(l.Steps)
 	l.Generators = max(l.Generators, 1)
 	for _, r := range m.reports[1:] {
+		l.From = max(l.From, r.Load.From)
+		l.To = max(l.From, min(l.end(), r.Load.end()))
 		l.Callers += r.Load.Callers
 		l.Generators += max(r.Load.Generators, 1)
 		for i, s := range r.Load.Steps {
@@ -194,7 +198,9 @@ func (m *merger) faults() {
 			same := func(o Fault) bool {
 				return o.Spec == f.Spec && o.Round == f.Round && slices.Equal(o.Targets, f.Targets)
 			}
-			if !slices.ContainsFunc(m.sum.Faults, same) {
+			if i := slices.IndexFunc(m.sum.Faults, same); i >= 0 {
+				m.sum.Faults[i].Stragglers = slices.Concat(m.sum.Faults[i].Stragglers, f.Stragglers)
+			} else {
 				m.sum.Faults = append(m.sum.Faults, f)
 			}
 		}
@@ -215,10 +221,10 @@ func (m *merger) problems() {
 		for _, warning := range r.Warnings {
 			m.sum.Warnings = append(m.sum.Warnings, fmt.Sprintf("generator %d: %s", i+1, warning))
 		}
-		apart := r.Started.Sub(m.reports[0].Started)
-		if interval := m.reports[0].usualInterval(); apart.Abs().Seconds() > interval {
-			note(i, fmt.Sprintf("started %v apart from the first, so that intervals are not quite of the same time", apart.Round(time.Millisecond)))
+		if text := m.noteOnOffset(r); text != "" {
+			note(i, text)
 		}
+		m.sum.CutShort = m.sum.CutShort || r.CutShort
 		baselines = baselines || len(r.Baselines) > 0
 		if r.Ledger == nil {
 			unledgered++
@@ -302,10 +308,13 @@ func (m *merger) sumIntervals(of func(*Report) []Interval) ([]Interval, error) {
 				return nil, errors.New("the first report has no intervals, and others have")
 			}
 			if r != first || i >= len(parts) {
-				i = first.intervalAt((v.From+v.To)/2, v.Phase)
+				i = first.intervalAt(v.middle(), v.Phase)
 			}
 			parts[i] = append(parts[i], v.Counts)
-			replies[i] += v.replies()
+			// Calls outside of the first report's recording count at its edge, but must not raise the rate there.
+			if first.Intervals[i].distance(v.middle()) == 0 {
+				replies[i] += v.replies()
+			}
 		}
 	}
 	sum := append([]Interval{}, first.Intervals...)
@@ -429,12 +438,11 @@ func sumLags(parts []Latency) Latency {
 func (m *merger) evaluateSLO() error {
 	ok := true
 	for _, r := range m.reports {
-		missed := slices.ContainsFunc(r.SLO, func(c Check) bool { return !c.OK })
 		problems := len(r.Problems)
 		if r.Generator.Waited > 0 {
 			problems-- // the problem about waiting calls only explains the miss
 		}
-		ok = ok && (r.OK || (missed && problems <= 0))
+		ok = ok && (r.OK || (r.hasMissedSLO() && problems <= 0))
 	}
 	var slo SLO
 	for _, c := range m.sum.SLO {

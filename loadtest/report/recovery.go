@@ -24,7 +24,7 @@ const notRecovered = -1.0
 // The calls before the first fault define what is normal; without a successful one, recovery is not
 // measured.  Three kinds of degradation belong to a fault:
 //
-//   - Failed calls that the normal error rate does not explain, up to the next fault.
+//   - Failed calls that the normal error rate does not explain, in one interval or over a stretch, up to the next fault.
 //   - A stretch of a second or more with under half of the normal throughput, or with a p50, p90 or p99
 //     over 1.5 times the normal one.  It must be significant at the 1 % level, and begin before the fault
 //     is healed and has settled, since a restarted server may be cold.
@@ -81,7 +81,9 @@ func (r *Report) degradations(normal normalService) []degradation {
 	}
 	slices.Sort(bounds)
 	for i, from := range bounds[:len(bounds)-1] {
-		found = append(found, normal.stretches(r.intervalsEnding(from, bounds[i+1]))...)
+		intervals := r.intervalsEnding(from, bounds[i+1])
+		found = append(found, normal.stretches(intervals)...)
+		found = append(found, normal.failingStretches(intervals)...)
 	}
 	slices.SortStableFunc(found, func(a, b degradation) int { return cmp.Compare(a.ended, b.ended) })
 	return found
@@ -89,8 +91,7 @@ func (r *Report) degradations(normal normalService) []degradation {
 
 // recovery follows the chain of degradations that starts at a fault.
 func (r *Report) recovery(f Fault, degraded []degradation, normal normalService) float64 {
-	injected := f.At + f.TookMS/1e3
-	over := max(injected, f.Healed)
+	injected, over := f.injected(), f.over()
 	next := math.Inf(1) // from this time on, a degradation may belong to a later fault
 	for _, other := range r.Faults {
 		if other.At-inFlight > f.At && other.At >= over {
@@ -124,6 +125,11 @@ func (r *Report) recovery(f Fault, degraded []degradation, normal normalService)
 			if f.isRolling() && followsNormalService && end < injected {
 				start = max(f.At, min(d.began, injected))
 			}
+			// Nor is a fault without a visible effect charged for the time until another one hits.
+			isHarmlessNow := end == f.At || start > f.At || d.began >= over
+			if followsNormalService && isHarmlessNow && r.isHitOfOther(f, d, normal) {
+				start = max(start, d.began)
+			}
 			end = d.ended
 			longest = max(longest, end-start)
 			answered = r.nextNormalAnswer(end, degraded)
@@ -135,6 +141,14 @@ func (r *Report) recovery(f Fault, degraded []degradation, normal normalService)
 		return notRecovered
 	}
 	return math.Round(longest * 1e3)
+}
+
+// isHitOfOther reports whether a degradation begins while another fault than f is being injected.
+func (r *Report) isHitOfOther(f Fault, d degradation, normal normalService) bool {
+	return slices.ContainsFunc(r.Faults, func(other Fault) bool {
+		isSame := other.Spec == f.Spec && other.Round == f.Round
+		return !isSame && other.At < d.ended && d.began < other.injected()+normal.onset(other.At)
+	})
 }
 
 func (f Fault) isRolling() bool {

@@ -18,28 +18,30 @@ const Schema = "pyro-cluster/loadtest/1"
 
 // Report is the result of one run.
 type Report struct {
-	Schema      string       `json:"schema"`
-	Run         string       `json:"run"`            // run id, which is part of each call id: 16 hexadecimal digits
-	Name        string       `json:"name,omitempty"` // the scenario's name
-	Started     time.Time    `json:"started"`
-	Command     []string     `json:"command"`
-	Environment Environment  `json:"environment"`
-	Target      Target       `json:"target"`
-	Load        Load         `json:"load"`
-	Generator   Generator    `json:"generator"`
-	Total       Phase        `json:"total"`
-	Phases      []Phase      `json:"phases"`
-	Stragglers  []Stragglers `json:"stragglers,omitempty"`
-	Works       []Work       `json:"works"`
-	Members     []Member     `json:"members"`
-	Messages    []Message    `json:"messages"`           // the most frequent errors
-	Attempts    *Attempts    `json:"attempts,omitempty"` // nil: they were not counted
-	Faults      []Fault      `json:"faults"`
-	Ledger      *Ledger      `json:"ledger,omitempty"`   // nil: the target has none
-	Delivery    *Delivery    `json:"delivery,omitempty"` // nil unless the workload is publish
-	Script      *Script      `json:"script,omitempty"`   // nil unless the workloads are the tasks of a script
-	Baselines   []Baseline   `json:"baselines"`
-	SLO         []Check      `json:"slo"`
+	Schema  string    `json:"schema"`
+	Run     string    `json:"run"`            // run id, which is part of each call id: 16 hexadecimal digits
+	Name    string    `json:"name,omitempty"` // the scenario's name
+	Started time.Time `json:"started"`
+	// RecordingStarted is the moment from which the times within the run count.  Reports of releases up to 0.7 lack it.
+	RecordingStarted time.Time    `json:"recording_started,omitzero"`
+	Command          []string     `json:"command"`
+	Environment      Environment  `json:"environment"`
+	Target           Target       `json:"target"`
+	Load             Load         `json:"load"`
+	Generator        Generator    `json:"generator"`
+	Total            Phase        `json:"total"`
+	Phases           []Phase      `json:"phases"`
+	Stragglers       []Stragglers `json:"stragglers,omitempty"`
+	Works            []Work       `json:"works"`
+	Members          []Member     `json:"members"`
+	Messages         []Message    `json:"messages"`           // the most frequent errors
+	Attempts         *Attempts    `json:"attempts,omitempty"` // nil: they were not counted
+	Faults           []Fault      `json:"faults"`
+	Ledger           *Ledger      `json:"ledger,omitempty"`   // nil: the target has none
+	Delivery         *Delivery    `json:"delivery,omitempty"` // nil unless the workload is publish
+	Script           *Script      `json:"script,omitempty"`   // nil unless the workloads are the tasks of a script
+	Baselines        []Baseline   `json:"baselines"`
+	SLO              []Check      `json:"slo"`
 	// DroppedSLO are the conditions that were not judged, because a later --slo replaced them.
 	DroppedSLO []string `json:"dropped_slo,omitempty"`
 	// Problems are reasons to distrust all or part of the run: the generator missed its rate, a
@@ -47,7 +49,8 @@ type Report struct {
 	Problems []string `json:"problems"`
 	// Warnings say why the run proves less than it seems to.  They never fail it.
 	Warnings  []string   `json:"warnings,omitempty"`
-	OK        bool       `json:"ok"` // every Check holds, and no problem fails the run
+	CutShort  bool       `json:"cut_short,omitempty"` // an error or a signal ended the load or the checks
+	OK        bool       `json:"ok"`                  // every Check holds, and no problem fails the run
 	Intervals []Interval `json:"intervals"`
 }
 
@@ -87,6 +90,9 @@ type Load struct {
 	Generators  int      `json:"generators"` // 1; more after a merge
 	// Clients are the libraries that made the calls, such as "python-asyncio"; none means Go's.
 	Clients []string `json:"clients,omitempty"`
+	// From and To are the span in which all generators made load.  Both are 0 in reports of releases up to 0.7.
+	From float64 `json:"from_s,omitempty"`
+	To   float64 `json:"to_s,omitempty"`
 }
 
 // Step is a constant rate for a duration.
@@ -163,7 +169,7 @@ type Work struct {
 	Intervals []Interval `json:"intervals,omitempty"`
 }
 
-// Interval is a short span; all but those at the edge of a phase are of equal length.
+// Interval is a short span; all but those at the edge of a phase or of a fault's span are of equal length.
 type Interval struct {
 	From  float64 `json:"from_s"`
 	To    float64 `json:"to_s"`
@@ -173,8 +179,15 @@ type Interval struct {
 }
 
 // replies is the number of successful calls that ended in the interval.  Unlike Good it includes
-// those that were due in the warm-up.
-func (v Interval) replies() int64 { return max(v.Good, int64(math.Round(v.Rate*(v.To-v.From)))) }
+// those that were due in the warm-up, and none that a merge has added from outside of the recording.
+func (v Interval) replies() int64 {
+	if v.Rate == 0 { // an interval without length has no rate
+		return v.Good
+	}
+	return int64(math.Round(v.Rate * (v.To - v.From)))
+}
+
+func (v Interval) middle() float64 { return (v.From + v.To) / 2 }
 
 // Fault is a fault that was injected.
 type Fault struct {
@@ -192,6 +205,10 @@ type Fault struct {
 	Unrecovered []string `json:"unrecovered,omitempty"`
 	// Replacements are the steps of a rollout or rollback of spawned processes.
 	Replacements []Replacement `json:"replacements,omitempty"`
+	// Settled is the end of the fault's span, which begins at At.  It is 0 in reports of releases up to 0.7.
+	Settled float64 `json:"settled_s,omitempty"`
+	// Stragglers are the calls that outlasted the span, if that ended within a phase.
+	Stragglers []Stragglers `json:"stragglers,omitempty"`
 }
 
 // Replacement is one step of a rollout or rollback, which replaces one process.

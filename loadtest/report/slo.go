@@ -264,7 +264,8 @@ func (s SLO) NeedsLedger() (name string, needs bool) {
 // Judge checks a report against the SLO.  A condition fails if its value is unknown, as for the
 // latency of a phase without calls, a phase that does not exist, or a ledger that could not be read
 // to its end.  If a condition covers several phases, the result has the value and the name of the
-// worst.  The latency and the errors of a phase during a fault include its [Stragglers].
+// worst.  "during" covers the whole span of a fault, also where a later fault has given its name to the
+// phase, and its latency and errors include the [Stragglers].
 func (s SLO) Judge(r *Report) []Check {
 	checks := make([]Check, 0, len(s))
 	for _, c := range s {

@@ -27,35 +27,44 @@ func hasPartWithPrefix(name, prefix string) bool {
 	return strings.HasPrefix(name, prefix) || strings.Contains(name, ", "+prefix)
 }
 
-// phasesOf returns the phases whose name begins with c.phase.  If there are none, it returns the
-// phases in which a later part of the name begins with c.phase.
+// phasesOf returns the spans whose name begins with c.phase.  If there are none, it returns the
+// spans in which a later part of the name begins with c.phase.
 func (c Condition) phasesOf(r *Report) ([]Phase, error) {
+	spans, err := r.spans()
+	if err != nil {
+		return nil, err
+	}
 	matches := strings.HasPrefix
-	if !slices.ContainsFunc(r.Phases, func(p Phase) bool { return matches(p.Name, c.phase) }) {
+	if !slices.ContainsFunc(spans, func(s span) bool { return matches(s.Name, c.phase) }) {
 		matches = hasPartWithPrefix
 	}
 	isOnOutcomes := c.figure.latency || c.figure.name == "errors"
 	var covered []Phase
-	for i, p := range r.Phases {
-		if !matches(p.Name, c.phase) {
+	for _, s := range spans {
+		if !matches(s.Name, c.phase) {
 			continue
 		}
-		// Without the stragglers, a hanging call would pass just by outlasting the phase of its
-		// fault.
-		if isOnOutcomes && hasPartWithPrefix(p.Name, "during ") {
-			var err error
-			if p, err = r.withStragglers(i); err != nil {
+		p := s.Phase
+		// Without the stragglers, a hanging call would pass just by outlasting the span of its fault.
+		if isOnOutcomes {
+			if p, err = p.withStragglers(s.stragglers); err != nil {
 				return nil, err
 			}
 		}
 		covered = append(covered, p)
 	}
+	isUnloaded := func(p Phase) bool { return r.followsLoad(p) && hasPartWithPrefix(p.Name, c.phase) }
+	if len(covered) == 0 && slices.ContainsFunc(r.Phases, isUnloaded) {
+		return nil, errors.New("the load ended before this phase: run for longer")
+	}
 
-	// A short phase may have no run of a rare task.  Such a phase says nothing about that task's latency
-	// and errors, and is left out if there are others.
-	withCalls := slices.DeleteFunc(slices.Clone(covered), func(p Phase) bool { return p.ended() == 0 })
-	if c.work != "" && isOnOutcomes && len(withCalls) > 0 {
-		return withCalls, nil
+	// A span that says nothing is left out if there are others.
+	telling := slices.DeleteFunc(slices.Clone(covered), func(p Phase) bool {
+		lacksRareTask := c.work != "" && isOnOutcomes && p.ended() == 0
+		return lacksRareTask || r.isSliver(p)
+	})
+	if len(telling) > 0 {
+		return telling, nil
 	}
 	return covered, nil
 }

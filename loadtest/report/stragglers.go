@@ -1,6 +1,9 @@
 package report
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // Stragglers are the calls of one workload that were due before a phase ended, and ended after it.  The
 // phase itself does not count them.  A call that outlasts several phases is a straggler of each.
@@ -10,19 +13,25 @@ type Stragglers struct {
 	Counts
 }
 
-// withStragglers returns the phase with this index, with its stragglers added to its calls.
-func (r *Report) withStragglers(index int) (Phase, error) {
-	phase := r.Phases[index]
-	parts := []Counts{phase.Counts}
-	for _, s := range r.Stragglers {
-		if s.Phase == index {
-			parts = append(parts, s.Counts)
-		}
+// stragglersOf returns the calls that outlasted the phase with this index.
+func (r *Report) stragglersOf(phase int) []Stragglers {
+	return slices.DeleteFunc(slices.Clone(r.Stragglers), func(s Stragglers) bool { return s.Phase != phase })
+}
+
+func stragglersOfWork(all []Stragglers, work string) []Stragglers {
+	return slices.DeleteFunc(slices.Clone(all), func(s Stragglers) bool { return s.Work != work })
+}
+
+// withStragglers returns the phase with these calls added to its own.
+func (p Phase) withStragglers(stragglers []Stragglers) (Phase, error) {
+	parts := []Counts{p.Counts}
+	for _, s := range stragglers {
+		parts = append(parts, s.Counts)
 	}
 	counts, err := sumCounts(parts)
 	if err != nil {
-		return phase, fmt.Errorf("phase %q: %w", phase.Name, err)
+		return p, fmt.Errorf("phase %q: %w", p.Name, err)
 	}
-	phase.Counts = counts
-	return phase, nil
+	p.Counts = counts
+	return p, nil
 }

@@ -2,7 +2,6 @@ package report
 
 import (
 	"fmt"
-	"math"
 	"slices"
 )
 
@@ -22,7 +21,10 @@ func (r *Report) ofWork(name string) *Report {
 		Schema: r.Schema, Run: r.Run, Target: r.Target, Load: r.Load, Faults: slices.Clone(r.Faults),
 		Total: Phase{From: r.Total.From, To: r.Total.To, Rate: w.Rate, Counts: w.Counts},
 	}
-	part.Stragglers = slices.DeleteFunc(slices.Clone(r.Stragglers), func(s Stragglers) bool { return s.Work != name })
+	part.Stragglers = stragglersOfWork(r.Stragglers, name)
+	for j, f := range r.Faults {
+		part.Faults[j].Stragglers = stragglersOfWork(f.Stragglers, name)
+	}
 	if len(w.Intervals) != len(r.Intervals) {
 		return part // reports of earlier releases have no intervals per workload
 	}
@@ -36,24 +38,49 @@ func (r *Report) ofWork(name string) *Report {
 
 // addUpPhases returns phases with the names and times of the given ones, and the calls of r's intervals.
 func (r *Report) addUpPhases(like []Phase) ([]Phase, error) {
-	parts := make([][]Counts, len(like))
-	replies := make([]int64, len(like))
+	intervals := make([][]Interval, len(like))
 	for _, v := range r.Intervals {
-		parts[v.Phase] = append(parts[v.Phase], v.Counts)
-		if v.From < r.Load.DurationS {
-			replies[v.Phase] += v.replies()
-		}
+		intervals[v.Phase] = append(intervals[v.Phase], v)
 	}
 	var phases []Phase
 	for i, p := range like {
-		counts, err := sumCounts(parts[i])
+		sum, err := r.addUp(p, intervals[i])
 		if err != nil {
-			return nil, fmt.Errorf("phase %q: %w", p.Name, err)
+			return nil, err
 		}
-		rate := perSecond(replies[i], math.Min(p.To, r.Load.DurationS)-p.From)
-		phases = append(phases, Phase{Name: p.Name, From: p.From, To: p.To, Rate: min(rate, maxNumber), Counts: counts, FirstGoodMS: -1})
+		phases = append(phases, sum)
 	}
 	return phases, nil
+}
+
+// addUp returns a phase with the name and times of the given one, and the calls of the intervals.
+func (r *Report) addUp(like Phase, intervals []Interval) (Phase, error) {
+	var parts []Counts
+	for _, v := range intervals {
+		parts = append(parts, v.Counts)
+	}
+	counts, err := sumCounts(parts)
+	if err != nil {
+		return Phase{}, fmt.Errorf("phase %q: %w", like.Name, err)
+	}
+	rate, hadFullLoad := rateWithin(intervals, r.Load.From, r.Load.end())
+	if !hadFullLoad {
+		rate, _ = rateWithin(intervals, 0, r.Load.DurationS)
+	}
+	return Phase{Name: like.Name, From: like.From, To: like.To, Rate: rate, Counts: counts, FirstGoodMS: -1}, nil
+}
+
+// rateWithin returns the throughput of those intervals that lie between two times, and whether there are any.
+func rateWithin(intervals []Interval, from, to float64) (rate float64, found bool) {
+	var replies int64
+	var length float64
+	for _, v := range intervals {
+		if from <= v.middle() && v.From < to {
+			replies += v.replies()
+			length += min(v.To, to) - v.From
+		}
+	}
+	return min(perSecond(replies, length), maxNumber), length > 0
 }
 
 // compareScripts returns the differences that only scripts have.  For single tasks it keeps only

@@ -106,6 +106,9 @@ type Record struct {
 	Intervals []Interval
 	Total     Phase // the whole run; Name is empty
 	Works     map[string]Counts
+	// Stragglers has the calls of each workload that were open when a phase or a span ended, by the time of
+	// that end.  See [Recorder.EndSpan].
+	Stragglers map[time.Duration]map[string]Counts
 }
 
 // tally is the mutable form of Counts, with a dense histogram.

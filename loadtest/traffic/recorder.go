@@ -156,6 +156,18 @@ func (r *Recorder) Begin(phase string) (ended Phase, err error) {
 	return r.phases[len(r.phases)-1], nil
 }
 
+// EndSpan marks the end of a span that does not end with a phase, and returns its time.  It ends the
+// current interval, and the calls that are open now become stragglers.  It does nothing outside of the
+// recording.
+func (r *Recorder) EndSpan() time.Duration {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if now := r.Elapsed(); now < 0 || r.over {
+		return now
+	}
+	return r.cutLocked(spanCut)
+}
+
 // Record returns the result of the recording.  It is empty until Run has returned.
 func (r *Recorder) Record() Record {
 	r.mu.Lock()
@@ -219,10 +231,10 @@ func (r *Recorder) finish() {
 	}
 	now := max(0, r.cutLocked(lastCut))
 	r.over = true
-	r.collectStragglers()
+	stragglers := r.collectStragglers()
 	total := Phase{To: now, Counts: r.total.counts(), FirstGood: first}
 	total.Rate = total.replies.rate(0, now, r.end)
-	r.record = Record{Phases: r.phases, Intervals: r.intervals, Total: total, Works: make(map[string]Counts)}
+	r.record = Record{Phases: r.phases, Intervals: r.intervals, Total: total, Works: make(map[string]Counts), Stragglers: stragglers}
 	for i, name := range r.opts.Works {
 		work := r.works[i].counts()
 		work.Rate = work.replies.rate(0, now, r.end)
@@ -245,16 +257,17 @@ func (r *Recorder) handOut() {
 	}
 }
 
-// cut says what cutLocked ends: only the interval, also the phase, or also the recording.
+// cut says what cutLocked ends: the interval, a span, the phase, or the recording.  Each ends those before it too.
 type cut int
 
 const (
 	intervalCut cut = iota
+	spanCut
 	phaseCut
 	lastCut
 )
 
-// cutLocked ends the current interval, and the phase too unless what is intervalCut.  It returns
+// cutLocked ends the current interval, and whatever else the cut includes.  It returns
 // the time of the cut.
 func (r *Recorder) cutLocked(what cut) time.Duration {
 	now, swapped, first := r.emptyShardsLocked(what)
@@ -262,7 +275,7 @@ func (r *Recorder) cutLocked(what cut) time.Duration {
 		r.intervals = append(r.intervals, r.addUpLocked(max(0, now)))
 		r.from = now
 	}
-	if what != intervalCut {
+	if what >= phaseCut {
 		r.endPhaseLocked(max(0, now), first)
 	}
 	return now
@@ -285,10 +298,12 @@ func (r *Recorder) emptyShardsLocked(what cut) (now time.Duration, swapped bool,
 		if swapped {
 			s.swapLocked()
 		}
-		if what != intervalCut {
+		if what >= phaseCut {
 			first = earlier(first, s.inPhase)
 			s.from, s.inPhase = now, never
-			s.phaseEnds = append(s.phaseEnds, now)
+		}
+		if what >= spanCut {
+			s.endSpanLocked(now)
 		}
 	}
 	return now, swapped, first

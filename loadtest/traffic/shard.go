@@ -18,7 +18,7 @@ type shard struct {
 	inPhase time.Duration // end of the first successful call that began in the phase, or never
 	first   time.Duration // end of the first successful call, or never
 
-	phaseEnds  []time.Duration
+	spanEnds   []time.Duration
 	stragglers map[stragglerKey]*Counts
 
 	_ [64]byte // padding against false sharing

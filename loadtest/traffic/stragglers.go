@@ -2,14 +2,17 @@ package traffic
 
 import "time"
 
-// stragglerKey identifies the calls of one workload that were open at the end of one phase.
-type stragglerKey struct{ phase, work int }
+// stragglerKey identifies the calls of one workload that were open at the end of one span.
+type stragglerKey struct {
+	spanEnd time.Duration
+	work    int
+}
 
-// addStragglerLocked counts a call that ends now for each phase that has ended since the call was due.
+// addStragglerLocked counts a call that ends now for each span that has ended since the call was due.
 // failure is empty if the call succeeded.
 func (s *shard) addStragglerLocked(work int, due, latency time.Duration, failure string) {
-	for phase := len(s.phaseEnds) - 1; phase >= 0 && due < s.phaseEnds[phase]; phase-- {
-		key := stragglerKey{phase, work}
+	for i := len(s.spanEnds) - 1; i >= 0 && due < s.spanEnds[i]; i-- {
+		key := stragglerKey{s.spanEnds[i], work}
 		if s.stragglers[key] == nil {
 			s.stragglers[key] = &Counts{Hist: newPacked()}
 		}
@@ -23,19 +26,31 @@ func (s *shard) addStragglerLocked(work int, due, latency time.Duration, failure
 	}
 }
 
-// collectStragglers gives each phase the stragglers of all shards.  It takes no shard locks, so all
-// calls must have ended.
-func (r *Recorder) collectStragglers() {
+// endSpanLocked notes the end of a phase or another span.  Spans that end together share their stragglers.
+func (s *shard) endSpanLocked(now time.Duration) {
+	if len(s.spanEnds) == 0 || s.spanEnds[len(s.spanEnds)-1] < now {
+		s.spanEnds = append(s.spanEnds, now)
+	}
+}
+
+// collectStragglers adds up the stragglers of all shards, and gives each phase its own.  It takes no shard
+// locks, so all calls must have ended.
+func (r *Recorder) collectStragglers() map[time.Duration]map[string]Counts {
+	all := map[time.Duration]map[string]Counts{}
 	for i := range r.shards {
 		for key, counts := range r.shards[i].stragglers {
-			phase, work := &r.phases[key.phase], r.opts.Works[key.work]
-			if phase.Stragglers == nil {
-				phase.Stragglers = map[string]Counts{}
+			if all[key.spanEnd] == nil {
+				all[key.spanEnd] = map[string]Counts{}
 			}
-			if ofOtherShards, found := phase.Stragglers[work]; found {
+			ofSpan, work := all[key.spanEnd], r.opts.Works[key.work]
+			if ofOtherShards, found := ofSpan[work]; found {
 				counts.merge(&ofOtherShards)
 			}
-			phase.Stragglers[work] = *counts
+			ofSpan[work] = *counts
 		}
 	}
+	for i, phase := range r.phases {
+		r.phases[i].Stragglers = all[phase.To]
+	}
+	return all
 }
