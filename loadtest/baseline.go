@@ -102,7 +102,7 @@ func (r *run) stockPyro5(ctx context.Context) ([]traffic.Work, func() error, err
 	if err := writeScripts(dir.Path); err != nil {
 		return nil, dir.Remove, err
 	}
-	p, err := spawn.Start(baselinePyro5, exec.Command(r.cfg.Python, script, "--member", baselinePyro5, "--host", "127.0.0.1"))
+	p, err := spawn.StartSupervised(baselinePyro5, exec.Command(r.cfg.Python, script, "--member", baselinePyro5, "--host", "127.0.0.1"))
 	if err != nil {
 		return nil, dir.Remove, err
 	}
@@ -140,7 +140,7 @@ func (r *run) serving(ctx context.Context, p *spawn.Process) (python.URI, error)
 // rawTCP starts a raw TCP server.  Its workloads exchange as many bytes as the requests and replies
 // of the run's workloads have.
 func (r *run) rawTCP(ctx context.Context) (works []traffic.Work, stop func() error, err error) {
-	p, err := spawn.Start(baselineRawTCP, exec.Command(r.cfg.Program, "loadtest", "rawtcp"))
+	p, err := spawn.StartSupervised(baselineRawTCP, exec.Command(r.cfg.Program, "loadtest", "rawtcp"))
 	if err != nil {
 		return nil, func() error { return nil }, err
 	}

@@ -1,18 +1,13 @@
 package loadtest
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"os/exec"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
-	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/fault"
 )
 
@@ -197,52 +192,4 @@ func (c commands) fill(a action, p process) (string, error) {
 		return word
 	})
 	return filled, err
-}
-
-// maxOutput is how many bytes are kept from the end of a failed command's output.
-const maxOutput = 2 << 10
-
-// outputWait is how long to wait for the output of processes that a command left behind.
-const outputWait = time.Second
-
-// execute runs a shell command in its own process group, and kills the group after timeout.  If ctx
-// ends first, the group gets SIGTERM, so that it can clean up.
-func execute(ctx context.Context, command string, timeout time.Duration) error {
-	timedOut := fmt.Errorf("timed out after %v (--fault-timeout)", timeout)
-	ctx, cancel := context.WithTimeoutCause(ctx, timeout, timedOut)
-	defer cancel()
-	var out tail
-	// The separate process group shields the command from Ctrl-C, which would otherwise kill a
-	// command that undoes a fault.
-	cmd := spawn.Shell(ctx, command)
-	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = &out, &out, outputWait
-	cmd.Cancel = func() error {
-		if errors.Is(context.Cause(ctx), timedOut) {
-			return spawn.SignalGroup(cmd.Process.Pid, syscall.SIGKILL)
-		}
-		return spawn.SignalGroup(cmd.Process.Pid, syscall.SIGTERM)
-	}
-	err := cmd.Run()
-	if err == nil || errors.Is(err, exec.ErrWaitDelay) { // it succeeded, and left something running
-		return nil
-	}
-	if ctx.Err() != nil {
-		err = context.Cause(ctx)
-	}
-	lines := strings.FieldsFunc(string(out), func(r rune) bool { return r == '\n' || r == '\r' })
-	if text := strings.Join(lines, "; "); text != "" {
-		return fmt.Errorf("%s: %w: %s", command, err, text)
-	}
-	return fmt.Errorf("%s: %w, without output", command, err)
-}
-
-// tail keeps the last bytes that are written to it, up to maxOutput.
-type tail []byte
-
-func (t *tail) Write(b []byte) (int, error) {
-	*t = append(*t, b...)
-	if over := len(*t) - maxOutput; over > 0 {
-		*t = append((*t)[:0], (*t)[over:]...)
-	}
-	return len(b), nil
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/fault"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/link"
 	"github.com/pyro-cluster/pyro-cluster/naming"
@@ -111,6 +112,7 @@ func (e *elsewhere) candidates(ctx context.Context, s fault.Spec) ([]string, err
 		return []string{s.Target}, nil // only the user's command can resolve the target
 	}
 	var found []process
+	var noPrimary error
 	if !meansOnlyNodes(s.Target) {
 		list := e.servers
 		if s.Kind.OnLink() {
@@ -125,17 +127,18 @@ func (e *elsewhere) candidates(ctx context.Context, s fault.Spec) ([]string, err
 			e.mostServers = max(e.mostServers, countAlive(members))
 			e.mu.Unlock()
 		}
-		primary, hasPrimary := primaryOf(members)
+		var primary failover.Member
+		primary, noPrimary = primaryOf(members)
 		anyone := s.Target == targetReplica || s.Target == targetReplicas || s.Target == targetAll
 		for _, m := range members {
-			isWantedPrimary := s.Target == targetPrimary && hasPrimary && m.ID == primary
+			isWantedPrimary := s.Target == targetPrimary && noPrimary == nil && m.ID == primary.ID
 			if (anyone && m.Alive) || s.Target == m.ID || isWantedPrimary {
 				found = append(found, process{m.ID, processServer, m.URI.Host, m.URI.Port})
 			}
 		}
 	}
 
-	onlyServers := s.Target == targetReplica || s.Target == targetReplicas
+	onlyServers := s.Target == targetPrimary || s.Target == targetReplica || s.Target == targetReplicas
 	if s.Target == targetAll || (len(found) == 0 && !s.Kind.OnLink() && !onlyServers) {
 		nodes, err := e.nodes(ctx, s.Target)
 		if err != nil {
@@ -146,7 +149,9 @@ func (e *elsewhere) candidates(ctx context.Context, s fault.Spec) ([]string, err
 	e.noticeRestarts(ctx, found)
 	names := e.intact(found)
 	switch {
-	case len(found) == 0 && (fault.IsWord(s.Target) || s.Target == targetPrimary):
+	case len(found) == 0 && s.Target == targetPrimary:
+		return nil, noPrimary
+	case len(found) == 0 && fault.IsWord(s.Target):
 		return nil, fmt.Errorf("there is no %s", s.Target)
 	case len(found) == 0 && s.Kind.OnLink():
 		return nil, fmt.Errorf(`there is no object server %s: "pyro-cluster ns members" has the names`, s.Target)

@@ -37,9 +37,6 @@ func (w testbedInjector) Resolve(ctx context.Context, s fault.Spec, rng *rand.Ra
 	servers, nodes := w.cfg.processesOf(targetReplicas), w.cfg.processesOf(targetNodes)
 	switch s.Target {
 	case targetPrimary:
-		if w.cfg.hasPrograms() {
-			return w.primaryCopy(ctx)
-		}
 		return w.primary(ctx)
 	case targetReplica:
 		return oneOf(w.running(servers), rng, "no object server runs")
@@ -176,7 +173,7 @@ func (w testbedInjector) restart(ctx context.Context, c *programCopy) error {
 		return err
 	}
 	w.mark(w.down, c.name, false)
-	err := w.awaitProgram(ctx, c.program)
+	err := w.awaitCopy(ctx, c, nil)
 	if w.programExit() != nil {
 		return nil
 	}

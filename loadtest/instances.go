@@ -128,12 +128,11 @@ func (w *testbed) watch(c *programCopy, l *launch) {
 		<-l.Gone()
 		return
 	}
-	l.SignalAll(syscall.SIGKILL)
-	code, err := l.Wait()
-	if err == nil {
-		err = fmt.Errorf("exit code %d", code)
+	code, how := l.Finish()
+	if code >= 0 {
+		how = fmt.Sprintf("exit code %d", code)
 	}
-	err = fmt.Errorf("%s exited by itself (%w); %s", c.name, err, c.logEnd())
+	err := fmt.Errorf("%s exited by itself (%s); %s", c.name, how, c.logEnd())
 	w.mu.Lock()
 	w.exited = cmp.Or(w.exited, err)
 	w.mu.Unlock()

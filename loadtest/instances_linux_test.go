@@ -148,7 +148,8 @@ func TestFaultsOfPrograms(t *testing.T) {
 		heal := inject(fault.Kill, name, "--")
 		// The nodes still know the killed process, which must not pass for its successor.
 		c := w.copyNamed(name)
-		c.latest.Store(&launch{at: time.Now()})
+		c.latest.Store(&launch{Tree: c.latest.Load().Tree, at: time.Now()})
+		w.mark(w.down, name, false)
 		if _, err := w.checkCopies(t.Context(), c.program, w.copiesOf(c.program), nil); err == nil {
 			t.Errorf("%s counts as ready while it is dead", name)
 		}

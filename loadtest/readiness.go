@@ -3,22 +3,16 @@ package loadtest
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"net"
-	"net/http"
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events"
-	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/wait/deadline"
-	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
 )
 
 const (
@@ -44,16 +38,13 @@ func (w *testbed) awaitProgram(ctx context.Context, p *program) error {
 	return w.awaitReady(ctx, p, func() (*programCopy, error) { return w.checkCopies(ctx, p, w.runningCopies(p), nil) })
 }
 
-// awaitCopy returns when one copy serves.  The servers of the other copies need not be ready.
+// awaitCopy returns when one copy serves.  others are the servers that ran before it was started.
 func (w *testbed) awaitCopy(ctx context.Context, c *programCopy, others []python.URI) error {
-	p := c.program
-	return w.awaitReady(ctx, p, func() (*programCopy, error) {
-		copies := []*programCopy{c}
-		if p.ready == "" { // the nodes do not know which copy a server is, so all are counted
-			copies = w.runningCopies(p)
+	return w.awaitReady(ctx, c.program, func() (*programCopy, error) {
+		if len(w.running([]string{c.name})) == 0 {
+			return nil, nil // another fault has hit the copy, and is the one to heal it
 		}
-		_, err := w.checkCopies(ctx, p, copies, others)
-		return c, err
+		return w.checkCopies(ctx, c.program, []*programCopy{c}, others)
 	})
 }
 
@@ -82,8 +73,8 @@ func (w *testbed) awaitReady(ctx context.Context, p *program, check func() (susp
 }
 
 // checkCopies returns an error unless all the copies serve, and with it the copy whose log may say why.
-// The excused servers count even if they are not ready.
-func (w *testbed) checkCopies(ctx context.Context, p *program, copies []*programCopy, excused []python.URI) (*programCopy, error) {
+// others are servers that are known to belong to other copies, and need not be ready.
+func (w *testbed) checkCopies(ctx context.Context, p *program, copies []*programCopy, others []python.URI) (*programCopy, error) {
 	if p.ready != "" || len(copies) == 0 {
 		for _, c := range copies {
 			if err := askURL(ctx, c.readyURL()); err != nil {
@@ -92,17 +83,23 @@ func (w *testbed) checkCopies(ctx context.Context, p *program, copies []*program
 		}
 		return nil, nil
 	}
-	slices.SortFunc(copies, func(a, b *programCopy) int { return b.latest.Load().at.Compare(a.latest.Load().at) })
 	service, err := w.service(ctx, p.name)
-	servers := countAnswering(ctx, service.members, excused)
-	if servers >= len(copies) {
+	servers := answering(ctx, service.members, others)
+	idle := w.copiesWithoutServer(ctx, copies, servers, others)
+	if len(idle) == 0 {
 		return nil, nil
 	}
-	workers := countWorking(copies, w.workers(ctx, p.name))
-	if workers >= len(copies) {
+	// The nodes do not know which copy a worker is, so all are counted.
+	running := w.runningCopies(p)
+	slices.SortFunc(running, func(a, b *programCopy) int { return b.latest.Load().at.Compare(a.latest.Load().at) })
+	workers := countWorking(running, w.workers(ctx, p.name))
+	if workers >= len(running) {
 		return nil, nil
 	}
-	found := fmt.Sprintf("found %d", max(servers, workers))
+	found := fmt.Sprintf("found %d", max(len(servers), workers))
+	if len(servers) >= len(running) {
+		found += ", but none of " + idle[0].name
+	}
 	if err != nil {
 		found += fmt.Sprintf(" (%v)", err)
 	}
@@ -110,7 +107,35 @@ func (w *testbed) checkCopies(ctx context.Context, p *program, copies []*program
 	if isNameUnknown {
 		found += fmt.Sprintf(". Name the program after what it serves, or give --ready %s=URL", p.name)
 	}
-	return copies[0], fmt.Errorf("waited for %d servers or workers of the group, replicated object or consumer group %q, and %s", len(copies), p.name, found)
+	return idle[0], fmt.Errorf("waited for %d servers or workers of the group, replicated object or consumer group %q, and %s", len(running), p.name, found)
+}
+
+// copiesWithoutServer returns those of a program's copies that have none of the servers.
+func (w *testbed) copiesWithoutServer(ctx context.Context, copies []*programCopy, servers, others []python.URI) []*programCopy {
+	if len(servers) == 0 {
+		return copies
+	}
+	p := copies[0].program
+	listeners := w.listenersOf(w.copiesOf(p))
+	serves := map[string]bool{}
+	unowned, hasNewUnowned := 0, false
+	for _, server := range servers {
+		owners := listeners.ownersOf(ctx, server)
+		for _, name := range owners {
+			serves[name] = true
+		}
+		if len(owners) == 0 {
+			unowned++
+			hasNewUnowned = hasNewUnowned || !slices.Contains(others, server)
+		}
+	}
+	hasServer := func(c *programCopy) bool { return serves[c.name] }
+
+	// Servers in containers have no owner, so they can only be counted.
+	if hasNewUnowned && unowned >= len(slices.DeleteFunc(w.runningCopies(p), hasServer)) {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(copies), hasServer)
 }
 
 // knownReasons returns the nodes' reasons why servers are not ready, formatted for an error
@@ -157,107 +182,6 @@ func (w *testbed) listeningServers(ctx context.Context, p *program) []python.URI
 	return uris
 }
 
-// listening returns the members that accept a connection.
-func listening(ctx context.Context, members []failover.Member) []python.URI {
-	var uris []python.URI
-	for _, m := range members {
-		_, address := m.URI.Address()
-		if askPort(ctx, address) == nil {
-			uris = append(uris, m.URI)
-		}
-	}
-	return uris
-}
-
-// askPort returns nil if a TCP address accepts a connection.
-func askPort(ctx context.Context, address string) error {
-	dialer := net.Dialer{Timeout: probeTimeout}
-	conn, err := dialer.DialContext(ctx, "tcp", address)
-	if err != nil {
-		return err
-	}
-	return conn.Close()
-}
-
-const tcpPrefix = "tcp://"
-
-// askURL returns nil if a GET succeeds, or for tcp:// a connection.  A redirect counts as success, as
-// in a probe of Kubernetes.
-func askURL(ctx context.Context, url string) error {
-	address, isTCP := strings.CutPrefix(url, tcpPrefix)
-	if isTCP {
-		return askPort(ctx, strings.TrimSuffix(address, "/"))
-	}
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
-	defer cancel()
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
-	if err != nil {
-		return err
-	}
-	response, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(request)
-	if err != nil {
-		return fmt.Errorf("%s: %w", url, err)
-	}
-	defer response.Body.Close()
-	if response.StatusCode >= http.StatusBadRequest {
-		return fmt.Errorf("%s: %s", url, response.Status)
-	}
-	return nil
-}
-
-// service is what the nodes know of the servers behind a name.
-type service struct {
-	members    []failover.Member // a replica counts as alive if it is in sync
-	hasPrimary bool              // one member at a time runs the calls
-}
-
-// service returns no members for an unknown name.
-func (w *testbed) service(ctx context.Context, name string) (service, error) {
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
-	defer cancel()
-	status, err := w.askReplicator(ctx, "status", name)
-	if err == nil {
-		members, err := membersOf(status)
-		return service{members, status.Mode == conductor.ModePrimary}, err
-	}
-	if !errors.Is(err, python.NamingError) {
-		return service{}, err
-	}
-	group, err := w.names.Group(ctx, name)
-	if errors.Is(err, python.NamingError) {
-		return service{}, nil
-	}
-	if err != nil {
-		return service{}, err
-	}
-	groups, err := w.names.Groups(ctx, name)
-	return service{group.Members, groups[name].Primary}, err
-}
-
-// countAnswering counts the ready or excused members that accept a connection now.  The nodes still
-// list a killed member until its lease runs out.
-func countAnswering(ctx context.Context, members []failover.Member, excused []python.URI) int {
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
-	defer cancel()
-	var answering atomic.Int32
-	var wg sync.WaitGroup
-	for _, m := range members {
-		if !m.Alive && !slices.Contains(excused, m.URI) {
-			continue
-		}
-		wg.Go(func() {
-			proxy := core.NewProxy(m.URI, core.ProxyOptions{})
-			defer proxy.Close()
-			_, err := proxy.Metadata(ctx)
-			if _, refused := errors.AsType[*python.Exception](err); err == nil || refused {
-				answering.Add(1)
-			}
-		})
-	}
-	wg.Wait()
-	return int(answering.Load())
-}
-
 // workers returns when each worker of a consumer group has joined it, the latest first.  Only the
 // leader knows them, so it asks every node, and returns the longest answer.
 func (w *testbed) workers(ctx context.Context, group string) []time.Time {
@@ -298,51 +222,4 @@ func countWorking(copies []*programCopy, joined []time.Time) int {
 		}
 	}
 	return working
-}
-
-// findReplicated finds the program that the target "primary" refers to.
-func (w *testbed) findReplicated(ctx context.Context) error {
-	var all, replicated []string
-	for _, p := range w.cfg.programs {
-		var s service
-		err := poll(ctx, func(ctx context.Context) (err error) {
-			s, err = w.service(ctx, p.name)
-			return err
-		})
-		if err != nil {
-			return fmt.Errorf("find the primary: %w", err)
-		}
-		all = append(all, p.name)
-		if s.hasPrimary {
-			replicated = append(replicated, p.name)
-			w.replicated = p
-		}
-	}
-	switch len(replicated) {
-	case 0:
-		return fmt.Errorf("--fault has the target primary, but no replicated object with a primary has the name of a program (%s): target a program by its name", strings.Join(all, ", "))
-	case 1:
-		return nil
-	}
-	return fmt.Errorf("--fault has the target primary, but several programs have one (%s): target a program by its name", strings.Join(replicated, ", "))
-}
-
-// primaryCopy returns the name of the copy that is the primary.  It waits while another member takes
-// over from one that a fault has hit.
-func (w *testbed) primaryCopy(ctx context.Context) (names []string, err error) {
-	err = poll(ctx, func(ctx context.Context) error {
-		s, err := w.service(ctx, w.replicated.name)
-		if err != nil {
-			return fmt.Errorf("find the primary: %w", err)
-		}
-		id, ok := primaryOf(s.members)
-		if !ok {
-			return errors.New("no primary runs")
-		}
-		uri := s.members[slices.IndexFunc(s.members, func(m failover.Member) bool { return m.ID == id })].URI
-		listening := slices.DeleteFunc(w.copiesOf(w.replicated), func(c *programCopy) bool { return !c.latest.Load().Listens(uri.Port) })
-		names, err = someOf(w.running(namesOf(listening)), fmt.Sprintf("no running copy of %s listens on the port of the primary, %s", w.replicated.name, uri))
-		return err
-	})
-	return names, err
 }

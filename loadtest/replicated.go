@@ -133,52 +133,6 @@ func callReplicator(ctx context.Context, addresses []string, proxy core.ProxyOpt
 	return status, json.Unmarshal([]byte(text), status)
 }
 
-// servers returns the processes that serve an external target.  They are the members of its group,
-// except for an object that the nodes replicate: its name resolves to the nodes themselves.
-func (t *target) servers(ctx context.Context) ([]failover.Member, error) {
-	members, err := t.members(ctx)
-	c := t.cfg
-	if err != nil || c.ref.Protocol != "PYRONAME" || (!c.Replicated && c.Call == "" && !c.hasScript()) {
-		return members, err
-	}
-	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
-	defer cancel()
-	status, err := callReplicator(ctx, c.NS, c.Nodes, "status", c.ref.Object)
-	switch {
-	case errors.Is(err, python.NamingError), err != nil && !c.Replicated: // --call also works with a name server that has no replicator
-		return members, nil
-	case err != nil:
-		return nil, fmt.Errorf("get the replicas of %s: %w", c.ref.Object, err)
-	}
-	return membersOf(status)
-}
-
-// membersOf returns the members of a replicated object.  Those that are in sync count as alive.
-func membersOf(status *conductor.Status) ([]failover.Member, error) {
-	var members []failover.Member
-	for _, m := range status.Members {
-		uri, err := python.ParseURI(m.URI)
-		if err != nil {
-			return nil, err
-		}
-		_, address := uri.Address()
-		members = append(members, failover.Member{ID: address, URI: uri, Alive: m.InStep, Standby: status.Mode == conductor.ModePrimary && !m.Primary})
-	}
-	return members, nil
-}
-
-// primaryOf returns the only member that is not a standby.
-func primaryOf(members []failover.Member) (id string, ok bool) {
-	active := 0
-	for _, m := range members {
-		if m.Alive && !m.Standby {
-			id = m.ID
-			active++
-		}
-	}
-	return id, active == 1
-}
-
 // poll calls try until it succeeds, for up to startTimeout.  It returns the last error that is not
 // caused by that timeout.
 func poll(ctx context.Context, try func(context.Context) error) (last error) {
@@ -193,48 +147,4 @@ func poll(ctx context.Context, try func(context.Context) error) (last error) {
 			return last
 		}
 	}
-}
-
-// primary returns the name of the server that runs the counter's calls.  It waits while another
-// member takes over from one that a fault has hit.
-func (w testbedInjector) primary(ctx context.Context) (names []string, err error) {
-	err = poll(ctx, func(ctx context.Context) error {
-		uris, err := w.primaryURIs(ctx)
-		if err != nil {
-			return fmt.Errorf("find the primary: %w", err)
-		}
-		names = nil
-		for _, s := range w.servers {
-			for _, uri := range uris {
-				if strings.HasSuffix(uri, "@"+s.address()) {
-					names = append(names, s.name)
-				}
-			}
-		}
-		names, err = someOf(w.running(names), "no primary runs")
-		return err
-	})
-	return names, err
-}
-
-func (w testbedInjector) primaryURIs(ctx context.Context) (uris []string, err error) {
-	if w.cfg.spawn.Python == 0 {
-		g, err := w.names.Group(ctx, spawnedGroup)
-		for _, m := range g.Members {
-			if !m.Standby {
-				uris = append(uris, m.URI.String())
-			}
-		}
-		return uris, err
-	}
-	status, err := w.askReplicator(ctx, "status", spawnedGroup)
-	if err != nil {
-		return nil, err
-	}
-	for _, m := range status.Members {
-		if m.Primary {
-			uris = append(uris, m.URI)
-		}
-	}
-	return uris, nil
 }

@@ -11,7 +11,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/fault"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/script"
@@ -259,16 +258,6 @@ func (r *run) awaitServers(ctx context.Context) error {
 func (t *target) countServers(ctx context.Context) (int, error) {
 	servers, err := t.servers(ctx)
 	return countAlive(servers), err
-}
-
-func countAlive(members []failover.Member) int {
-	alive := 0
-	for _, m := range members {
-		if m.Alive {
-			alive++
-		}
-	}
-	return alive
 }
 
 func (s *scriptRun) describeCounts() string {

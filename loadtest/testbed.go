@@ -76,7 +76,7 @@ func startTestbed(ctx context.Context, cfg *Config, abort func(error)) (*testbed
 	if w.dir, err = spawn.TempDir("pyro-cluster-loadtest-"); err != nil {
 		return w, err
 	}
-	w.nodes = &spawn.Cluster{Program: cfg.Program, Dir: w.dir.Path, Logs: cfg.Logs}
+	w.nodes = &spawn.Cluster{Program: cfg.Program, Dir: w.dir.Path, Logs: cfg.Logs, Supervised: true}
 	if cfg.Logs != "" {
 		if err := os.MkdirAll(cfg.Logs, 0o777); err != nil {
 			return w, fmt.Errorf("--logs: %w", err)
@@ -189,7 +189,7 @@ func (w *testbed) startServer(ctx context.Context, s *server) error {
 	if s.log != nil {
 		cmd.Stderr = s.log
 	}
-	p, err := spawn.Start(s.name, cmd)
+	p, err := spawn.StartSupervised(s.name, cmd)
 	if err != nil {
 		return err
 	}

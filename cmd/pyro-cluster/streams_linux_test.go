@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
-	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
+	"github.com/pyro-cluster/pyro-cluster/internal/sys/proctree"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 )
 
@@ -39,7 +39,7 @@ func service(t *testing.T, program, name string) (cmd *exec.Cmd, ready string) {
 		"serve": {"loadtest", "serve", "--alone", "--http-port", fmt.Sprint(port + 3)},
 	}[name]
 	cmd = exec.Command(program, args...)
-	cmd.SysProcAttr = spawn.NoOrphan()
+	cmd.SysProcAttr = proctree.NoOrphan()
 	cmd.SysProcAttr.Setpgid, cmd.SysProcAttr.Setsid = false, true // no terminal
 	return cmd, fmt.Sprintf("http://localhost:%d/readyz", port+3)
 }

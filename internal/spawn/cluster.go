@@ -24,6 +24,8 @@ type Cluster struct {
 	Dir     string // parent of the nodes' data directories
 	Profile string // timeout profile; empty means lan
 	Logs    string // directory for the nodes' log files; empty means no files
+	// Supervised starts the nodes with [StartSupervised].
+	Supervised bool
 	// Flags are more flags for the nodes that are launched from now on.
 	Flags []string
 	// NodeFlags, if not nil, returns further flags for node i, each time that it is launched.
@@ -126,15 +128,19 @@ func (c *Cluster) launch(name, dir string, at place, own front, flags ...string)
 	if c.Machines != nil {
 		cmd = c.Command(at.host, args...)
 	}
+	start := Start
+	if c.Supervised {
+		start = StartSupervised
+	}
 	if c.Logs == "" {
-		return Start(name, cmd)
+		return start(name, cmd)
 	}
 	log, err := os.OpenFile(filepath.Join(c.Logs, name+".log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return nil, err
 	}
 	cmd.Stderr = log
-	p, err := Start(name, cmd)
+	p, err := start(name, cmd)
 	if err != nil {
 		return nil, errors.Join(err, log.Close())
 	}

@@ -14,8 +14,5 @@ const (
 // go.
 func OwnGroup() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
 
-// LeaveGroup undoes the process group setting of OwnGroup and NoOrphan.
-func LeaveGroup(a *syscall.SysProcAttr) { a.Setpgid = false }
-
 // SignalGroup sends a signal to the process group that the child pid leads.
 func SignalGroup(pid int, s syscall.Signal) error { return syscall.Kill(-pid, s) }

@@ -17,8 +17,6 @@ func OwnGroup() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{CreationFlags: syscall.CREATE_NEW_PROCESS_GROUP}
 }
 
-func LeaveGroup(a *syscall.SysProcAttr) { a.CreationFlags = 0 }
-
 // SignalGroup kills a child that still runs, and its descendants.  Windows has no other signals.
 func SignalGroup(pid int, _ syscall.Signal) error {
 	p, err := os.FindProcess(pid)

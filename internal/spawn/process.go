@@ -17,6 +17,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/sys/proctree"
 	"github.com/pyro-cluster/pyro-cluster/internal/wait/notify"
 )
 
@@ -27,10 +28,12 @@ const (
 
 // Process is a running child.  Its methods are safe for concurrent use.
 type Process struct {
-	Name string
-	cmd  *exec.Cmd
-	all  io.Writer     // gets the whole output; may be nil
-	done chan struct{} // closed when the child has ended and its output was read
+	Name  string
+	child *os.Process
+	all   io.Writer     // gets the whole output; may be nil
+	done  chan struct{} // closed when the child has ended and its output was read
+	code  int           // the exit code; set before done is closed
+	how   string        // how the child ended; set before done is closed
 
 	mu    sync.Mutex       // guards the following
 	lines []string         // stdout lines that Line has not consumed yet
@@ -41,14 +44,8 @@ type Process struct {
 // Start starts cmd, whose standard output and standard error it reads.  Both also go to cmd.Stderr,
 // if that is set.  Whoever starts a process must call End.
 func Start(name string, cmd *exec.Cmd) (*Process, error) {
-	p := &Process{Name: name, cmd: cmd, done: make(chan struct{}), all: cmd.Stderr}
-	cmd.Stderr = p
-	if cmd.Env == nil {
-		// The user's own settings must not reach the processes of a test.
-		cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "PCLUSTER_") })
-	}
-	cmd.SysProcAttr = NoOrphan()
-	cmd.WaitDelay = 5 * time.Second // grandchildren may keep the pipe open
+	p := newProcess(name, cmd)
+	cmd.SysProcAttr = proctree.NoOrphan()
 	out, err := cmd.StdoutPipe()
 	if err == nil {
 		err = cmd.Start()
@@ -56,12 +53,50 @@ func Start(name string, cmd *exec.Cmd) (*Process, error) {
 	if err != nil {
 		return nil, fmt.Errorf("start %s: %w", name, err)
 	}
-	go p.read(out)
+	p.child = cmd.Process
+	go func() {
+		defer close(p.done)
+		p.read(out)
+		cmd.Wait() // the outcome is in ProcessState
+		p.code, p.how = cmd.ProcessState.ExitCode(), cmd.ProcessState.String()
+	}()
 	return p, nil
 }
 
+// StartSupervised is like [Start], but runs cmd as a [proctree.Tree].  That takes one more process, and
+// leaves none behind on any system, however this program ends.
+func StartSupervised(name string, cmd *exec.Cmd) (*Process, error) {
+	p := newProcess(name, cmd)
+	out, stdout := io.Pipe()
+	cmd.Stdout = stdout
+	tree, err := proctree.Start(cmd, 0)
+	if err != nil {
+		return nil, fmt.Errorf("start %s: %w", name, err)
+	}
+	p.child = tree.Command
+	go func() {
+		defer stdout.Close()
+		p.code, p.how = tree.Finish()
+	}()
+	go func() {
+		defer close(p.done)
+		p.read(out)
+	}()
+	return p, nil
+}
+
+func newProcess(name string, cmd *exec.Cmd) *Process {
+	p := &Process{Name: name, done: make(chan struct{}), all: cmd.Stderr}
+	cmd.Stderr = p
+	if cmd.Env == nil {
+		// The user's own settings must not reach the processes of a test.
+		cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "PCLUSTER_") })
+	}
+	cmd.WaitDelay = 5 * time.Second // grandchildren may keep the pipe open
+	return p
+}
+
 func (p *Process) read(out io.Reader) {
-	defer close(p.done)
 	in := bufio.NewScanner(out)
 	for in.Scan() {
 		p.Write([]byte(in.Text() + "\n"))
@@ -74,7 +109,6 @@ func (p *Process) read(out io.Reader) {
 		p.mu.Unlock()
 	}
 	io.Copy(io.Discard, out) // drain the pipe if an overlong line has stopped the scanner
-	p.cmd.Wait()             // the outcome is in ProcessState
 }
 
 // Write keeps the end of the output.
@@ -110,7 +144,7 @@ func (p *Process) Line(ctx context.Context, prefix string) (string, error) {
 		case ok:
 			return line, nil
 		case ended:
-			return "", fmt.Errorf("%s ended without a line %q: %s\n%s", p.Name, prefix, p.cmd.ProcessState, p.Tail())
+			return "", fmt.Errorf("%s ended without a line %q: %s\n%s", p.Name, prefix, p.how, p.Tail())
 		}
 		select {
 		case <-news:
@@ -128,11 +162,12 @@ func (p *Process) Skip() {
 	p.lines = nil
 }
 
-// Exit waits until the child ends by itself, and returns its exit code: -1 if a signal ended it.
+// Exit waits until the child ends by itself, and returns its exit code.  If a signal ended it, that is -1,
+// or for a supervised child 128 plus the signal's number.
 func (p *Process) Exit(ctx context.Context) (int, error) {
 	select {
 	case <-p.done:
-		return p.cmd.ProcessState.ExitCode(), nil
+		return p.code, nil
 	case <-ctx.Done():
 		return 0, fmt.Errorf("%s still runs: %w\n%s", p.Name, context.Cause(ctx), p.Tail())
 	}
@@ -161,11 +196,11 @@ func (p *Process) take(prefix string) (rest string, news <-chan struct{}, ok boo
 }
 
 // PID is the child's process id.
-func (p *Process) PID() int { return p.cmd.Process.Pid }
+func (p *Process) PID() int { return p.child.Pid }
 
 // Signal sends a signal to the child.  It fails if the child has exited.
 func (p *Process) Signal(s syscall.Signal) error {
-	if err := p.cmd.Process.Signal(s); err != nil {
+	if err := p.child.Signal(s); err != nil {
 		return fmt.Errorf("%s: %v: %w", p.Name, s, err)
 	}
 	return nil
@@ -178,18 +213,18 @@ func (p *Process) End(s syscall.Signal) error {
 	if runtime.GOOS == "windows" {
 		s = syscall.SIGKILL
 	}
-	_ = p.cmd.Process.Signal(s) // the child may have exited already
+	_ = p.child.Signal(s) // the child may have exited already
 	late := time.NewTimer(20 * time.Second)
 	defer late.Stop()
 	select {
 	case <-p.done:
 	case <-late.C:
-		_ = p.cmd.Process.Kill()
+		_ = p.child.Kill()
 		<-p.done
 		return fmt.Errorf("%s did not end within 20 s of %v:\n%s", p.Name, s, p.Tail())
 	}
-	if s == syscall.SIGTERM && p.cmd.ProcessState.ExitCode() != 0 {
-		return fmt.Errorf("%s: %v after %v:\n%s", p.Name, p.cmd.ProcessState, s, p.Tail())
+	if s == syscall.SIGTERM && p.code != 0 {
+		return fmt.Errorf("%s: %v after %v:\n%s", p.Name, p.how, s, p.Tail())
 	}
 	return nil
 }

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
-	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
+	"github.com/pyro-cluster/pyro-cluster/internal/sys/proctree"
 )
 
 // TestUnitRestartsAfterCrash runs a node in the environment of the systemd unit, and crashes it.
@@ -33,7 +33,7 @@ func TestUnitRestartsAfterCrash(t *testing.T) {
 	for _, signal := range []syscall.Signal{syscall.SIGSEGV, syscall.SIGABRT} {
 		cmd := exec.CommandContext(t.Context(), "sh", "-c", `ulimit -c 0 && exec "$@"`, "sh", e2e.Program(t),
 			"server", "--data-dir", t.TempDir(), "--expect", "1", "--port", "0", "--raft-port", "0", "--http-port", "0", "--udp-port", "0")
-		cmd.Env, cmd.SysProcAttr = append([]string{}, unit["Environment"]...), spawn.NoOrphan()
+		cmd.Env, cmd.SysProcAttr = append([]string{}, unit["Environment"]...), proctree.NoOrphan()
 		var stderr strings.Builder
 		cmd.Stderr = &stderr
 		stdout, err := cmd.StdoutPipe()

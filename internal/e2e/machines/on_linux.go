@@ -29,7 +29,7 @@ func On(machine string, f func() error) error {
 	}
 	err = f()
 	// The thread must not end: the kernel would kill the processes that it has started, see
-	// spawn.NoOrphan.
+	// proctree.NoOrphan.
 	if back := unix.Setns(int(here.Fd()), unix.CLONE_NEWNET); back != nil {
 		return errors.Join(err, fmt.Errorf("leave %s: %w", machine, back))
 	}

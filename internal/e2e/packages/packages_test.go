@@ -13,6 +13,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
+	"github.com/pyro-cluster/pyro-cluster/internal/sys/proctree"
 )
 
 // waitTimeout bounds each job.
@@ -41,7 +42,7 @@ func TestPackages(t *testing.T) {
 			dir := t.TempDir()
 			job := exec.CommandContext(ctx, python, "-W", "ignore", filepath.Join("testdata", "with_"+name+".py"), startNode(t, ctx, program))
 			job.Env = append(os.Environ(), "HOME="+dir, "XDG_RUNTIME_DIR="+dir) // where some of them leave files
-			job.SysProcAttr = spawn.NoOrphan()
+			job.SysProcAttr = proctree.NoOrphan()
 			job.WaitDelay = 5 * time.Second
 			out, err := job.CombinedOutput()
 			if err != nil || !strings.Contains("\n"+string(out), "\nresult "+want+"\n") {

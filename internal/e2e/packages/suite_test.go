@@ -22,7 +22,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
-	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
+	"github.com/pyro-cluster/pyro-cluster/internal/sys/proctree"
 )
 
 // subject is the ServerTestObject of Pyro's test suites, in Go.
@@ -193,7 +193,7 @@ func TestSuites(t *testing.T) {
 			tests := exec.CommandContext(ctx, interpreter, append(args, suite.files...)...)
 			tests.Dir = e2e.Path(".cache/suites/" + suite.dir)
 			tests.Env = append(os.Environ(), "PYTHONPATH="+plugin, "PYTHONDONTWRITEBYTECODE=1", "SUITE_OBJECTS="+net.JoinHostPort(suite.objects.Host, strconv.Itoa(suite.objects.Port)), "SUITE_NAMES="+node)
-			tests.SysProcAttr = spawn.NoOrphan()
+			tests.SysProcAttr = proctree.NoOrphan()
 			tests.WaitDelay = 5 * time.Second
 			return tests.CombinedOutput()
 		}

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
+	"github.com/pyro-cluster/pyro-cluster/internal/sys/proctree"
 	"github.com/pyro-cluster/pyro-cluster/internal/wait/notify"
 )
 
@@ -34,7 +34,7 @@ type process struct {
 func startProcess(name string, cmd *exec.Cmd) (*process, error) {
 	p := &process{name: name, cmd: cmd, done: make(chan struct{})}
 	cmd.Stdout, cmd.Stderr = &p.out, &p.errs
-	cmd.SysProcAttr = spawn.NoOrphan()
+	cmd.SysProcAttr = proctree.NoOrphan()
 	cmd.WaitDelay = 5 * time.Second // child processes may keep the output pipes open
 	var err error
 	if p.stdin, err = cmd.StdinPipe(); err == nil {

@@ -20,7 +20,7 @@ type group struct {
 	handle windows.Handle // 0 once it is closed
 }
 
-func startGroup(cmd *exec.Cmd, _ bool) (*group, error) {
+func startGroup(cmd *exec.Cmd, _ settings) (*group, error) {
 	if cmd.SysProcAttr == nil {
 		cmd.SysProcAttr = &syscall.SysProcAttr{}
 	}
@@ -71,6 +71,8 @@ func resumeInJob(pid int) (windows.Handle, error) {
 	}
 	return handle, nil
 }
+
+func (g *group) hasGroup() bool { return len(g.pids()) > 0 }
 
 func (g *group) signalCommand(s syscall.Signal) { g.signalAll(s, false) }
 

@@ -1,6 +1,8 @@
 package proctree
 
 import (
+	"net/netip"
+	"os"
 	"os/exec"
 	"sync/atomic"
 )
@@ -25,21 +27,18 @@ func (p *inProcess) send(r request) {
 	}
 }
 
-func (p *inProcess) wait(leftover func()) (Result, error) {
+func (p *inProcess) wait(started func(*os.Process), leftover func()) (Result, error) {
 	defer close(p.done)
-	return supervise(p.start, p.settings, p.requests, leftover)
-}
-
-func (p *inProcess) start() (tree, error) {
-	g, err := startGroup(p.cmd, p.settings.Terminal)
-	if err != nil {
-		return nil, err
+	start := func() (tree, error) {
+		g, err := startGroup(p.cmd, p.settings)
+		if err != nil {
+			return nil, err
+		}
+		p.group.Store(g)
+		started(p.cmd.Process)
+		return g, nil
 	}
-	p.group.Store(g)
-	return g, nil
+	return supervise(start, p.settings, p.requests, leftover)
 }
 
-func (p *inProcess) listens(port int) bool {
-	g := p.group.Load()
-	return g != nil && g.listens(port)
-}
+func (p *inProcess) listeners() []netip.AddrPort { return p.group.Load().listeners() }

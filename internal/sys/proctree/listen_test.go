@@ -1,4 +1,4 @@
-package proctree
+package proctree_test
 
 import (
 	"fmt"
@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
+	"github.com/pyro-cluster/pyro-cluster/internal/sys/proctree"
 )
 
 // listenerEnv makes the test's program a server that prints its port.
@@ -39,7 +40,7 @@ func TestListenerBelowAShell(t *testing.T) {
 	cmd := spawn.Shell(t.Context(), `"`+os.Args[0]+`" "-test.run=`+t.Name()+`" && exit`)
 	cmd.Env = append(os.Environ(), listenerEnv+"=1")
 	cmd.Stdout = stdout
-	tree, err := Start(cmd, time.Second)
+	tree, err := proctree.Start(cmd, time.Second)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -53,11 +54,8 @@ func TestListenerBelowAShell(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	if !tree.Listens(port) {
-		t.Errorf("the port of the shell's child was not found; CheckListens: %v", CheckListens())
-	}
-	if tree.Listens(ownPort) {
-		t.Error("the port of another process counts as the tree's")
+	if got, want := fmt.Sprint(tree.Listeners()), fmt.Sprintf("[127.0.0.1:%d]", port); got != want {
+		t.Errorf("got %s, want %s of the shell's child; CheckListens: %v", got, want, proctree.CheckListens())
 	}
 	tree.SignalAll(syscall.SIGKILL)
 	if rest, _ := io.ReadAll(output); len(rest) > 0 {

@@ -13,6 +13,7 @@ package proctree
 import (
 	"cmp"
 	"errors"
+	"net/netip"
 	"os"
 	"os/exec"
 	"syscall"
@@ -67,10 +68,10 @@ type supervisor interface {
 	// send never blocks for long.  It drops the request if the supervisor has ended.
 	send(request)
 	// wait starts the command once the first request has told the lease's deadline, and returns when
-	// all processes are gone.
-	wait(leftover func()) (Result, error)
-	// listens reports whether one of the processes listens on a TCP port.
-	listens(port int) bool
+	// all processes are gone.  It passes the command's process to started.
+	wait(started func(*os.Process), leftover func()) (Result, error)
+	// listeners returns the TCP addresses on which the processes listen.
+	listeners() []netip.AddrPort
 }
 
 func run(cmd *exec.Cmd, opts Options, start func(*exec.Cmd, settings) (supervisor, error)) (Result, error) {
@@ -86,7 +87,7 @@ func run(cmd *exec.Cmd, opts Options, start func(*exec.Cmd, settings) (superviso
 	}
 	done, lost := make(chan struct{}), make(chan bool)
 	go func() { lost <- relay(s, &opts, done) }()
-	r, err := s.wait(opts.Leftover)
+	r, err := s.wait(func(*os.Process) {}, opts.Leftover)
 	close(done)
 	r.Lost = <-lost || r.Lost
 	return r, err

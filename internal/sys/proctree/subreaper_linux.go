@@ -61,8 +61,14 @@ func serve(descriptor string) error {
 		}
 	}()
 	// Reports fail if the caller has died.
-	result, err := supervise(func() (tree, error) { return startSubtree(&o) }, o.Settings, requests,
-		func() { _ = encoder.Encode(report{Leftover: true}) })
+	start := func() (tree, error) {
+		t, err := startSubtree(&o)
+		if err == nil {
+			_ = encoder.Encode(report{Started: t.command})
+		}
+		return t, err
+	}
+	result, err := supervise(start, o.Settings, requests, func() { _ = encoder.Encode(report{Leftover: true}) })
 	last := report{Done: true, Result: result}
 	if err != nil {
 		last.Error = err.Error()
@@ -79,19 +85,19 @@ type subtree struct {
 
 // startSubtree starts the command.  This process leaves the caller's process group, so that a
 // SIGKILL or SIGSTOP to that group spares it.  A command on a terminal inherits the group first.
-func startSubtree(o *order) (tree, error) {
+func startSubtree(o *order) (subtree, error) {
 	terminal := o.Settings.Terminal
 	if terminal {
 		defer syscall.Setpgid(0, 0)
 	} else if err := syscall.Setpgid(0, 0); err != nil {
-		return nil, fmt.Errorf("leave the process group: %w", err)
+		return subtree{}, fmt.Errorf("leave the process group: %w", err)
 	}
 	pid, err := syscall.ForkExec(o.Path, o.Args, &syscall.ProcAttr{
 		Env: os.Environ(), Files: []uintptr{0, 1, 2},
 		Sys: &syscall.SysProcAttr{Setpgid: !terminal, Pdeathsig: syscall.SIGKILL},
 	})
 	if err != nil {
-		return nil, &os.PathError{Op: "fork/exec", Path: o.Path, Err: err}
+		return subtree{}, &os.PathError{Op: "fork/exec", Path: o.Path, Err: err}
 	}
 	return subtree{pid, terminal}, nil
 }
@@ -103,6 +109,8 @@ func (t subtree) signalCommand(s syscall.Signal) {
 	}
 	_ = syscall.Kill(target, s) // fails if the command has just ended
 }
+
+func (t subtree) hasGroup() bool { return !t.terminal && syscall.Kill(-t.command, 0) == nil }
 
 func (t subtree) signalAll(s syscall.Signal, butCommand bool) {
 	for _, p := range descendants(os.Getpid(), func(process) bool { return true }) {

@@ -10,6 +10,7 @@ import (
 // settings are the options that the supervisor needs.
 type settings struct {
 	Terminal bool
+	Unleased bool // the command is that of a Tree
 	Grace    time.Duration
 	// Linger is how long processes that the command left behind may take to end by themselves, as a
 	// tee does that still copies its output.  LeftoverGrace is the time from their SIGTERM to SIGKILL.
@@ -31,6 +32,8 @@ type tree interface {
 	// signalAll signals every process.  If butCommand is set, it skips the processes that
 	// signalCommand reaches.
 	signalAll(s syscall.Signal, butCommand bool)
+	// hasGroup reports whether a process is left in the command's own process group.
+	hasGroup() bool
 	// wait sends the command's exit code when it has ended, and returns when all processes have.
 	wait(exited chan<- int)
 }
@@ -87,8 +90,17 @@ func supervise(start func() (tree, error), s settings, requests <-chan request, 
 			ended = true
 			linger = time.After(s.Linger)
 		case <-linger:
-			if lost == nil {
+			if lost != nil {
+				break
+			}
+			// A shell dies of SIGTERM at once, while its program still drains and needs its helpers.
+			isDraining := s.Unleased && terminated && t.hasGroup()
+			if isDraining {
+				linger = time.After(s.Linger)
+			} else {
 				t.signalAll(syscall.SIGTERM, terminated) // many programs take a second SIGTERM for an order to abort
+			}
+			if overstay == nil {
 				overstay = time.After(s.LeftoverGrace)
 				leftover()
 			}

@@ -25,6 +25,8 @@ func (f *fakeTree) signalAll(s syscall.Signal, butCommand bool) {
 	f.signals <- fmt.Sprint(whom, int(s))
 }
 
+func (f *fakeTree) hasGroup() bool { return false }
+
 func (f *fakeTree) wait(exited chan<- int) {
 	exited <- <-f.exit
 	<-f.gone

@@ -32,6 +32,7 @@ type (
 		Settings settings
 	}
 	report struct {
+		Started        int // the id of the command's process
 		Leftover, Done bool
 		Result         Result
 		Error          string
@@ -49,6 +50,8 @@ func monotonic() time.Duration {
 type subprocess struct {
 	cmd     *exec.Cmd
 	started uint64 // start time in clock ticks since boot
+	adopts  bool   // whether this process is a subreaper, which gets the orphans of a dead supervisor
+	command int    // the id of the command's process; 0 until it has started
 	socket  *os.File
 	encoder *gob.Encoder
 	decoder *gob.Decoder
@@ -61,7 +64,13 @@ var starting sync.Mutex
 // newSupervisor starts a supervisor, and returns when it is ready.
 func newSupervisor(cmd *exec.Cmd, s settings) (supervisor, error) {
 	// Descendants cannot be found if /proc is missing, or belongs to another PID namespace.
-	if self, _ := os.Readlink("/proc/self"); self != strconv.Itoa(os.Getpid()) || becomeSubreaper() != nil {
+	if self, _ := os.Readlink("/proc/self"); self != strconv.Itoa(os.Getpid()) || !canBeSubreaper() {
+		return newInProcess(cmd, s)
+	}
+	// The caller of Start has other children too.  As a subreaper it would adopt their daemons, and leave
+	// them as zombies when they end.
+	adopts := !s.Unleased
+	if adopts && becomeSubreaper() != nil {
 		return newInProcess(cmd, s)
 	}
 	if cmd.Err != nil {
@@ -73,7 +82,7 @@ func newSupervisor(cmd *exec.Cmd, s settings) (supervisor, error) {
 	if err != nil {
 		return nil, fmt.Errorf("connect to the supervisor: %w", err)
 	}
-	p := &subprocess{socket: socket, encoder: gob.NewEncoder(socket), decoder: gob.NewDecoder(socket), cmd: &exec.Cmd{
+	p := &subprocess{adopts: adopts, socket: socket, encoder: gob.NewEncoder(socket), decoder: gob.NewDecoder(socket), cmd: &exec.Cmd{
 		Path: "/proc/self/exe", Args: []string{supervisorName, strconv.Itoa(theirs)},
 		Env: cmd.Env, Stdin: cmd.Stdin, Stdout: cmd.Stdout, Stderr: cmd.Stderr,
 		WaitDelay: time.Second, // orphans may keep the pipes of non-file streams open
@@ -116,7 +125,7 @@ func socketPair() (ours *os.File, theirs int, err error) {
 
 func (p *subprocess) send(r request) { _ = p.encoder.Encode(r) } // wait detects a dead supervisor
 
-func (p *subprocess) wait(leftover func()) (Result, error) {
+func (p *subprocess) wait(started func(*os.Process), leftover func()) (Result, error) {
 	for {
 		var r report
 		switch err := p.decoder.Decode(&r); {
@@ -124,6 +133,10 @@ func (p *subprocess) wait(leftover func()) (Result, error) {
 			p.reap()
 			p.killOrphans()
 			return Result{}, fmt.Errorf("%w (%v), so the command was killed", ErrSupervisorEnded, p.cmd.ProcessState)
+		case r.Started != 0:
+			p.command = r.Started
+			command, _ := os.FindProcess(r.Started) // it cannot fail on Unix
+			started(command)
 		case r.Leftover:
 			leftover()
 		case r.Done:
@@ -145,6 +158,12 @@ func (p *subprocess) reap() {
 // killOrphans kills the processes that this process has adopted from a dead supervisor.  It spares
 // children that are older than the supervisor: a shell started them before it exec'ed this program.
 func (p *subprocess) killOrphans() {
+	if !p.adopts {
+		if p.command != 0 {
+			_ = syscall.Kill(-p.command, syscall.SIGKILL) // only the process group can still be found
+		}
+		return
+	}
 	self := os.Getpid()
 	adopted := func(child process) bool { return p.started > 0 && child.started >= p.started }
 	for delays := backoff.New(time.Millisecond, time.Second); ; {
@@ -163,3 +182,9 @@ func (p *subprocess) killOrphans() {
 }
 
 func becomeSubreaper() error { return unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) }
+
+// canBeSubreaper reports whether the kernel has subreapers, which some emulators lack.
+func canBeSubreaper() bool {
+	// A kernel that knows the request fails only when it stores the answer at address 0.
+	return errors.Is(unix.Prctl(unix.PR_GET_CHILD_SUBREAPER, 0, 0, 0, 0), unix.EFAULT)
+}

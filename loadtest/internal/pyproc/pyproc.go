@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
+	"github.com/pyro-cluster/pyro-cluster/internal/sys/proctree"
 )
 
 // exitTimeout is how long a process may take to exit after its input has been closed.
@@ -42,9 +42,10 @@ type Reply interface{ id() uint64 }
 
 // Process is a running Python.  It is safe for concurrent use.
 type Process[R Reply] struct {
-	cmd   *exec.Cmd
+	tree  *proctree.Tree
 	stray io.Writer
 	ended chan struct{}
+	how   string // how the process exited; set before ended is closed
 
 	writing sync.Mutex // keeps concurrent requests from interleaving
 	stdin   io.WriteCloser
@@ -57,22 +58,23 @@ type Process[R Reply] struct {
 // Start starts cmd.  The reply with id 0 goes to started, and lines of the standard output that are
 // no replies go to stray.  The caller calls Close.
 func Start[R Reply](cmd *exec.Cmd, stray io.Writer, started func(R)) (*Process[R], error) {
-	cmd.SysProcAttr = spawn.NoOrphan()
 	cmd.WaitDelay = time.Second // a child of the process may keep its output open
-	stdin, err := cmd.StdinPipe()
+	requests, stdin, err := os.Pipe()
 	if err != nil {
 		return nil, err
 	}
+	defer requests.Close()
 	replies, stdout, err := os.Pipe()
 	if err != nil {
-		return nil, err
+		return nil, errors.Join(err, stdin.Close())
 	}
 	defer stdout.Close()
-	cmd.Stdout = stdout
-	if err := cmd.Start(); err != nil {
-		return nil, errors.Join(err, replies.Close())
+	cmd.Stdin, cmd.Stdout = requests, stdout
+	tree, err := proctree.Start(cmd, 0)
+	if err != nil {
+		return nil, errors.Join(err, stdin.Close(), replies.Close())
 	}
-	p := &Process[R]{cmd: cmd, stray: stray, stdin: stdin, ended: make(chan struct{}), pending: map[uint64]func(R){0: started}}
+	p := &Process[R]{tree: tree, stray: stray, stdin: stdin, ended: make(chan struct{}), pending: map[uint64]func(R){0: started}}
 	go p.supervise(replies)
 	return p, nil
 }
@@ -83,9 +85,9 @@ func (p *Process[R]) supervise(replies *os.File) {
 	var reading sync.WaitGroup
 	reading.Go(func() { p.read(replies) })
 
-	_ = p.cmd.Wait() // how it ended is in ProcessState
-	p.Kill()
-	// A child that has left the process group may keep the pipe open.
+	_, p.how = p.tree.Finish()
+	// On macOS, a child that has left the process group may keep the pipes open.
+	p.stdin.Close()
 	late := time.AfterFunc(time.Second, func() { replies.Close() })
 	reading.Wait()
 	late.Stop()
@@ -183,25 +185,17 @@ func (p *Process[R]) Running() int {
 func (p *Process[R]) Ended() <-chan struct{} { return p.ended }
 
 // ExitState says how the process exited.  It must have ended.
-func (p *Process[R]) ExitState() *os.ProcessState { return p.cmd.ProcessState }
+func (p *Process[R]) ExitState() string { return p.how }
 
 // Interrupt raises KeyboardInterrupt in the main thread.  Windows can only kill the process.
 func (p *Process[R]) Interrupt() {
-	if p.cmd.Process.Signal(os.Interrupt) != nil {
+	if p.tree.Command.Signal(os.Interrupt) != nil {
 		p.Kill()
 	}
 }
 
 // Kill kills the process and its children, and does not wait.
-func (p *Process[R]) Kill() {
-	select {
-	case <-p.ended:
-		return // another process group may have its id by now
-	default:
-	}
-	_ = spawn.SignalGroup(p.cmd.Process.Pid, syscall.SIGKILL) // they may have ended
-	_ = p.cmd.Process.Kill()
-}
+func (p *Process[R]) Kill() { p.tree.SignalAll(syscall.SIGKILL) }
 
 // Close asks the process to exit, and returns when it has ended.
 func (p *Process[R]) Close() {

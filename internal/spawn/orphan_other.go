@@ -1,7 +1,0 @@
-//go:build !linux
-
-package spawn
-
-import "syscall"
-
-func NoOrphan() *syscall.SysProcAttr { return OwnGroup() }

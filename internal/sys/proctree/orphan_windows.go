@@ -1,0 +1,8 @@
+package proctree
+
+import "syscall"
+
+// NoOrphan gives a child its own process group.  Only Linux can also kill it when this program dies.
+func NoOrphan() *syscall.SysProcAttr {
+	return &syscall.SysProcAttr{CreationFlags: syscall.CREATE_NEW_PROCESS_GROUP}
+}
