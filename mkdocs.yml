@@ -140,6 +140,7 @@ nav:
           - tracing.md
       - Measure:
           - loadtest.md
+          - loadtest-rollouts.md
           - loadtest-capacity.md
           - performance.md
   - Reference:

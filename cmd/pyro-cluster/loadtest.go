@@ -1,16 +1,13 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"os"
-	"os/signal"
 	"reflect"
 	"strings"
-	"syscall"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -63,8 +60,8 @@ Arguments of --call may contain {{counter}} (0, 1, 2, ...), {{uuid}} (new in eve
 file's lines in turn). Spaces separate them, except inside a JSON value or single quotes.
 
 Your own programs: --spawn nodes=3,bank=3 --command 'bank=python bank.py' runs three copies of a shell command, with the nodes' address in
-PCLUSTER_NS. Programs start in the order of --spawn. One is ready when the group, replicated object or consumer group of its name has that
-many servers or workers, or else when the URL of --ready NAME=URL answers. In both flags, {copy} is the number of the copy. As a fault's
+PCLUSTER_NS. Programs start in the order of --spawn. One is ready when the group, replicated object or consumer group of its name has a
+server or worker for each copy, or else when the URL of --ready NAME=URL answers. In both flags, {copy} is the number of the copy. As a fault's
 target, bank is any one copy, and bank2 the second. A program that exits by itself fails the run.
 
 Replicated objects: --spawn replicated-python=3 starts a counter on stock Pyro5 servers, and replicated=3 one in Go. Further keys are
@@ -100,16 +97,30 @@ the results of the previous one, and stop() ends the load.
 
 A scenario file has the flags' names as keys; fault, command, next, ready and baseline are lists, and script names a script. Flags override it.
 It has no keys for the files of reports, nor for the flags that only "loadtest capacity" has.`,
-		Example: `  pyro-cluster loadtest run bank_load.py --spawn nodes=3,bank=3 --command 'bank=python bank.py' --rate 200 --fault kill:bank@3s+2s --slo 'p95{pay}<50ms'
-  pyro-cluster loadtest run bank_load.py --spawn nodes=3,bank=3 --command 'bank=python v1/bank.py' --next 'bank=python v2/bank.py' \
-      --fault rollout:bank@5s --fault rollback:bank@25s --rate 100 --duration 45s --slo errors=0
-  pyro-cluster loadtest run --spawn nodes=3,replicas=3 --fault kill:replica@3s --fault kill:leader@6s --slo twice=0,lost=0
-  pyro-cluster loadtest run PYRONAME:loadtest --rate 1000:10s,5000:10s --work add=3,echo:1KiB --html report.html
-  pyro-cluster loadtest run --call 'PYRONAME:bank balance irmen' --callers 16 --contract read-only --slo 'p99<5ms,errors<0.01%'
-  pyro-cluster loadtest run --call 'PYRONAME:bank open {{uuid}}' --spawn nodes=3,bank=3 --command 'bank=python bank.py' --fault kill:bank@3s+2s
-  pyro-cluster loadtest run --scenario loadtest/scenarios/failover.yaml --json after.json
-  pyro-cluster loadtest run PYRONAME:loadtest --fault kill:leader@3s+2s --dry-run \
-      --fault-exec 'ssh {host} systemctl kill -s {signal} pyro-{kind}' --fault-exec 'start=ssh {host} systemctl start pyro-{kind}'`,
+		Example: `  # test servers, of which one is killed, and then the leader of the nodes
+  pyro-cluster loadtest run --spawn nodes=3,replicas=3 --rate 200 --callers 500 \
+      --fault kill:replica@3s --fault kill:leader@6s --slo twice=0,lost=0
+
+  # a mix of workloads at a rising rate, with plots
+  pyro-cluster loadtest run --spawn nodes=3,replicas=3 --work add=3,echo:1KiB \
+      --rate 200:5s,1000:5s --html report.html
+
+  # a script and its servers; run this and the following in examples/python
+  pyro-cluster loadtest run bank_load.py --spawn nodes=3,bank=3 --command 'bank=python bank.py' \
+      --rate 50 --callers 500 --duration 15s --fault kill:primary@5s+2s \
+      --slo 'p95{deposit}<2s,errors=0'
+
+  # a rolling restart; docs/loadtest-rollouts.md deploys another version
+  pyro-cluster loadtest run bank_load.py --spawn nodes=3,bank=3 --command 'bank=python bank.py' \
+      --rate 50 --callers 500 --duration 20s --fault rollout:bank@5s --slo errors=0
+
+  # one method of a service that runs, as after "pyro-cluster dev" and "python bank.py"
+  pyro-cluster loadtest run --call 'PYRONAME:bank balance user{{random:1000}}' --callers 16
+
+  # the commands by which a fault would hit that service
+  pyro-cluster loadtest run bank_load.py PYRONAME:bank --fault kill:replica@3s+2s --dry-run \
+      --fault-exec 'ssh {host} systemctl kill -s {signal} bank' \
+      --fault-exec 'start=ssh {host} systemctl start bank'`,
 		Args: optionalTarget,
 		RunE: func(cmd *cobra.Command, args []string) error { return f.run(g, cmd, args) },
 	}
@@ -193,9 +204,9 @@ func (f *runFlags) run(g *globals, cmd *cobra.Command, args []string) error {
 	if f.dryRun {
 		return g.dryRun(cmd, cfg)
 	}
-	ctx, stop := untilHangup(cmd.Context())
-	defer stop()
-	live := newLive(cmd.ErrOrStderr(), cfg)
+	ctx, abandon, release := untilAbandoned(cmd.Context())
+	defer release()
+	live := newLive(cmd.ErrOrStderr(), cfg, abandon)
 	rep, err := loadtest.Run(ctx, cfg, live)
 	live.end()
 	if rep == nil {
@@ -204,6 +215,7 @@ func (f *runFlags) run(g *globals, cmd *cobra.Command, args []string) error {
 	if err := errors.Join(err, outputs.save(rep)); err != nil {
 		return err
 	}
+	release()
 	if err := g.printReport(cmd.OutOrStdout(), rep); err != nil {
 		return err
 	}
@@ -341,15 +353,6 @@ func (f *runFlags) checkDryRun(s loadtest.Settings) error {
 	return nil
 }
 
-// untilHangup returns a context that SIGHUP cancels, so that losing the terminal ends a run like
-// Ctrl-C.  It leaves an ignored SIGHUP ignored (nohup).
-func untilHangup(ctx context.Context) (context.Context, context.CancelFunc) {
-	if signal.Ignored(syscall.SIGHUP) {
-		return context.WithCancel(ctx)
-	}
-	return signal.NotifyContext(ctx, syscall.SIGHUP)
-}
-
 // override copies the named setting into s.  Flags, scenario keys and fields have the same names.
 func override(s, from *loadtest.Settings, name string) {
 	to, of := reflect.ValueOf(s).Elem(), reflect.ValueOf(from).Elem()
@@ -454,7 +457,8 @@ func newLoadtestMerge() *cobra.Command {
 		Use:   "merge A.json B.json...",
 		Short: "Merge the reports of several load generators",
 		Long: `merge makes one report of those of several generators that called the same target at the same time with the same schedule: calls and rates are summed,
-latencies merged exactly. If only one generator has injected faults, its phases apply to all, and so does its SLO if the others have none.`,
+latencies merged exactly. If only one generator has injected faults, its phases apply to all, and so does its SLO if the others have none.
+The generators are aligned by the clocks of their machines.`,
 		Example: `  pyro-cluster loadtest merge generator1.json generator2.json --json both.json --html both.html`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) < 2 {

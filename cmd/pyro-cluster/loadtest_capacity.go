@@ -79,16 +79,18 @@ func (f *capacityFlags) search(g *globals, cmd *cobra.Command, args []string) er
 	if f.dryRun {
 		return g.dryRun(cmd, cfg)
 	}
-	ctx, stop := untilHangup(cmd.Context())
-	defer stop()
-	live := newLive(cmd.ErrOrStderr(), cfg)
+	ctx, abandon, release := untilAbandoned(cmd.Context())
+	defer release()
+	live := newLive(cmd.ErrOrStderr(), cfg, abandon)
 	live.transient = true
 	result, err := loadtest.FindCapacity(ctx, cfg, opts, live)
 	live.end()
 	if err != nil {
 		return loadtestError(err, cfg)
 	}
-	if err := errors.Join(outputs.save(result), g.printReport(cmd.OutOrStdout(), result)); err != nil || result.OK {
+	err = outputs.save(result)
+	release()
+	if err := errors.Join(err, g.printReport(cmd.OutOrStdout(), result)); err != nil || result.OK {
 		return err
 	}
 	return &failure{exitFailed, errors.New(strings.Join(result.Problems, "; ")), ""}

@@ -26,7 +26,9 @@ the 1% level). With one run for each side, the whole histograms are tested at th
 margin: 10% for rate and p50, and 25% for p99. Errors are compared by the pooled counts of each side's runs.
 
 A figure is "same" only if the runs show that it is close. If they vary too much to tell, it is "inconclusive". A p99 of fewer
-than 400 calls is "not judged", unless it clearly differs. Both fail with --strict.`,
+than 400 calls is "not judged", unless it clearly differs. Both fail with --strict.
+
+B is also worse if it alone was cut short, as by a crash. No figure of such a run counts as the same.`,
 		Example: `  pyro-cluster loadtest compare old-*.json vs new-*.json
   pyro-cluster loadtest compare yesterday.json today.json`,
 		Args: func(cmd *cobra.Command, args []string) error {

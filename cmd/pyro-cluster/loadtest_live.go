@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"os"
@@ -68,15 +69,20 @@ func (f *figures) add(i report.Interval) {
 
 var _ loadtest.Progress = (*live)(nil)
 
-// newLive returns a view on the program's standard error.  The caller calls end.
-func newLive(stderr io.Writer, cfg *loadtest.Config) *live {
+// newLive returns a view on the program's standard error.  It calls abandon if that is a pipe whose reader
+// has ended.  The caller calls end.
+func newLive(stderr io.Writer, cfg *loadtest.Config, abandon context.CancelCauseFunc) *live {
 	stream := stderr
 	if o, ok := stderr.(*outlet.Outlet); ok {
 		stream = o.Stream()
 	}
 	f, ok := escape.Raw(stream).(*os.File)
-	if !ok || !term.IsTerminal(int(f.Fd())) {
+	if !ok {
 		return &live{out: stderr, flush: func() {}, length: cfg.Length()}
+	}
+	if !term.IsTerminal(int(f.Fd())) {
+		out := outlet.Start(watchedPipe{f, abandon}) // stderr hides the errors of its writes
+		return &live{out: out, flush: out.Close, length: cfg.Length()}
 	}
 	// stderr would escape the cursor movements.  A separate asynchronous writer keeps a stalled
 	// terminal (Ctrl-S) from blocking the run.

@@ -38,7 +38,7 @@ func TestLiveViewEscapes(t *testing.T) {
 	t.Parallel()
 	master, tty := terminal(t)
 	stderr := outlet.Start(escape.Terminal(tty))
-	l := newLive(stderr, &loadtest.Config{})
+	l := newLive(stderr, &loadtest.Config{}, nil)
 	l.Stage("stage\x1b[31m")
 	l.Interval(report.Interval{To: 1}, "phase\x1b[31m")
 	l.Fault(fault.Event{Err: errors.New("two\nlines\x1b[31m")})

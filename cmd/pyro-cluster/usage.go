@@ -37,6 +37,20 @@ var flagSections = map[string][]section{
 		{"Security towards clients", []string{"tls-cert", "tls-key", "tls-client-ca", "acl-file", "tls", "tls-ca", "tls-common-name", "secret-file", "accept-pickle"}},
 		{"Logging and tracing", []string{"log-level", "log-format", "audit-log", "otlp", "pprof"}},
 	},
+	"loadtest run":      loadtestSections,
+	"loadtest capacity": loadtestSections,
+}
+
+var loadtestSections = []section{
+	{"Basics", []string{"rate", "duration", "callers", "slo", "scenario"}},
+	{"Search", []string{"max-rate", "precision", "overload"}},
+	{"Processes to start", []string{"spawn", "command", "next", "ready", "logs"}},
+	{"Faults", []string{"fault", "settle", "fault-exec", "fault-timeout", "dry-run", "control"}},
+	{"Reports", []string{"html", "json", "junit", "csv", "name", "interval"}},
+	{"Load generator", []string{"warmup", "drain", "seed", "python", "processes"}},
+	{"Workloads without a script", []string{"call", "string", "work", "replicated", "baseline"}},
+	{"Clients without a script", []string{"client", "contract", "serializer", "connections", "pick", "no-hedging", "silence-timeout", "via-router"}},
+	connectionSection,
 }
 
 // help prints the help of commands.
