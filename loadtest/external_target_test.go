@@ -298,11 +298,17 @@ func TestRestartedBySupervisor(t *testing.T) {
 	if again, err := e.candidates(t.Context(), kill); err == nil {
 		t.Errorf("%v can be killed while it is down", again)
 	}
+	if got := e.outage(t.Context()); got != "no server" {
+		t.Errorf("the only server is down, and the outage is %q", got)
+	}
 	restarted, err := net.Listen("tcp", address)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer restarted.Close()
+	if got := e.outage(t.Context()); got != "" {
+		t.Errorf("the server is back, and the outage is %q", got)
+	}
 	if again, err := e.candidates(t.Context(), kill); err != nil || !slices.Equal(again, names) {
 		t.Errorf("got %v, %v, want %v again", again, err, names)
 	}

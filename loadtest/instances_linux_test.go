@@ -10,8 +10,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
+	"github.com/pyro-cluster/pyro-cluster/internal/sys/proctree"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/tier"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/fault"
 )
@@ -243,5 +245,43 @@ func TestProgramsEndWithTheLoadTester(t *testing.T) {
 			}
 			u.awaitStates("shop1", "--")
 		})
+	}
+}
+
+// A server in a container is no descendant of the command that has started it.
+func TestServersWithoutALocalProcess(t *testing.T) {
+	t.Parallel()
+	w, p := &testbed{}, &program{}
+	for _, name := range []string{"shop1", "shop2"} {
+		tree, err := proctree.Start(exec.Command("sleep", "600"), 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() {
+			tree.SignalAll(syscall.SIGKILL)
+			tree.Finish()
+		})
+		c := &programCopy{program: p, name: name}
+		c.latest.Store(&launch{Tree: tree})
+		w.copies = append(w.copies, c)
+	}
+	at := func(ports ...int) (uris []python.URI) {
+		for _, port := range ports {
+			uris = append(uris, python.URI{Host: "127.0.0.1", Port: port})
+		}
+		return uris
+	}
+	for _, tt := range []struct {
+		servers, others []python.URI
+		isReady         bool
+	}{
+		{at(1), nil, false},
+		{at(1, 2), nil, true},
+		{at(1, 2), at(1, 2), false},
+		{at(1, 2, 3), at(1, 2), true},
+	} {
+		if idle := w.copiesWithoutServer(t.Context(), w.copies[:1], tt.servers, tt.others); (len(idle) == 0) != tt.isReady {
+			t.Errorf("%+v: %v have no server", tt, namesOf(idle))
+		}
 	}
 }

@@ -41,3 +41,17 @@ func (l listeners) ownersOf(ctx context.Context, server python.URI) []string {
 	slices.Sort(owners)
 	return owners
 }
+
+// unmatched returns the copies that own none of the servers, and the servers that none of the copies owns.
+func (w *testbed) unmatched(ctx context.Context, copies []*programCopy, servers []python.URI) (idle []*programCopy, unowned []python.URI) {
+	listeners := w.listenersOf(copies)
+	idle = slices.Clone(copies)
+	for _, server := range servers {
+		owners := listeners.ownersOf(ctx, server)
+		idle = slices.DeleteFunc(idle, func(c *programCopy) bool { return slices.Contains(owners, c.name) })
+		if len(owners) == 0 {
+			unowned = append(unowned, server)
+		}
+	}
+	return idle, unowned
+}

@@ -110,32 +110,24 @@ func (w *testbed) checkCopies(ctx context.Context, p *program, copies []*program
 	return idle[0], fmt.Errorf("waited for %d servers or workers of the group, replicated object or consumer group %q, and %s", len(running), p.name, found)
 }
 
-// copiesWithoutServer returns those of a program's copies that have none of the servers.
+// copiesWithoutServer returns those of a program's copies that have none of the servers.  It avoids looking
+// for listeners where it can, since that takes CPU time from the service under test.
 func (w *testbed) copiesWithoutServer(ctx context.Context, copies []*programCopy, servers, others []python.URI) []*programCopy {
-	if len(servers) == 0 {
+	isNew := func(server python.URI) bool { return !slices.Contains(others, server) }
+	if !slices.ContainsFunc(servers, isNew) {
 		return copies
 	}
-	p := copies[0].program
-	listeners := w.listenersOf(w.copiesOf(p))
-	serves := map[string]bool{}
-	unowned, hasNewUnowned := 0, false
-	for _, server := range servers {
-		owners := listeners.ownersOf(ctx, server)
-		for _, name := range owners {
-			serves[name] = true
-		}
-		if len(owners) == 0 {
-			unowned++
-			hasNewUnowned = hasNewUnowned || !slices.Contains(others, server)
-		}
+	idle, _ := w.unmatched(ctx, copies, servers)
+	running := w.runningCopies(copies[0].program)
+	if len(idle) == 0 || len(servers) < len(running) {
+		return idle
 	}
-	hasServer := func(c *programCopy) bool { return serves[c.name] }
-
 	// Servers in containers have no owner, so they can only be counted.
-	if hasNewUnowned && unowned >= len(slices.DeleteFunc(w.runningCopies(p), hasServer)) {
+	allIdle, unowned := w.unmatched(ctx, running, servers)
+	if len(unowned) >= len(allIdle) && slices.ContainsFunc(unowned, isNew) {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(copies), hasServer)
+	return idle
 }
 
 // knownReasons returns the nodes' reasons why servers are not ready, formatted for an error

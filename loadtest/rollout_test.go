@@ -230,3 +230,20 @@ func TestRollingRestartOfTestServersAndNodes(t *testing.T) {
 		})
 	}
 }
+
+func TestFaultThatHasWaitedDoesNotBeginAfterTheLoad(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := bankConfig(t, "kill:node1@1s+1s")
+		d := newDeployer(testbedInjector{testbed: &testbed{cfg: c}}, nil)
+		d.takeTurn("node1")
+		time.AfterFunc(5*time.Second, d.endTurn)
+		load, cancel := context.WithTimeoutCause(t.Context(), 3*time.Second, errLoadEnded)
+		defer cancel()
+		in := &watched{injector: d, load: load, rounds: map[fault.Spec]int{}, begins: func(fault.Spec, int, []string) { t.Error("it has begun") }}
+		err := fault.RunDuring(t.Context(), load, c.faults, 3*time.Second, 1, in, func(e fault.Event) { t.Errorf("got %+v", e) })
+		if err != nil || !d.takeTurn("node1") {
+			t.Errorf("got %v, and the claims %v; want that a rollout can continue", err, d.claims)
+		}
+	})
+}

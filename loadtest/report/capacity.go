@@ -67,6 +67,7 @@ type Trial struct {
 	Generator Generator `json:"generator"`
 	Missed    []string  `json:"missed"` // reasons why it is not OK
 	OK        bool      `json:"ok"`
+	Warnings  []string  `json:"warnings,omitempty"` // see [Report]
 }
 
 // Trial summarizes a run at the given rate.
@@ -75,6 +76,7 @@ func (r *Report) Trial(rate float64) Trial {
 		Rate: rate, Throughput: r.Total.Rate, Failed: r.Total.Failed(), Latency: r.Total.Latency, Generator: r.Generator, Missed: []string{}, OK: r.OK,
 	}
 	t.Latency.Histogram = ""
+	t.Warnings = r.Warnings
 	for _, c := range r.SLO {
 		if !c.OK {
 			t.Missed = append(t.Missed, c.Want+": "+c.Got)
@@ -168,7 +170,8 @@ func (c *Capacity) headline() string {
 
 func (c *Capacity) title() string { return cmp.Or(c.Name, c.Target.Kind+" "+c.Target.Name) }
 
-// caveats name limits of the generator that a search cannot detect.
+// caveats name limits of the generator that a search cannot detect, and repeat the warnings of the trials
+// on which its result rests.
 func (c *Capacity) caveats() []string {
 	var caveats []string
 	if c.Target.Kind == "spawned" {
@@ -180,6 +183,15 @@ func (c *Capacity) caveats() []string {
 	if rate := c.queuedFrom(); rate > 0 {
 		caveats = append(caveats, fmt.Sprintf("From %s calls/s on, calls queued in the generator, where the target cannot shed them. "+
 			"To overload the target itself, raise --callers (%d) to the rate times --timeout.", formatNumber(rate), c.Load.Callers))
+	}
+	for _, s := range c.Searches {
+		decisive := slices.IndexFunc(s.Trials, func(t Trial) bool { return t.OK && t.Rate == s.Rate })
+		if decisive < 0 {
+			continue
+		}
+		for _, warning := range s.Trials[decisive].Warnings {
+			caveats = append(caveats, fmt.Sprintf("At %s calls/s %s, %s.", formatNumber(s.Rate), s.Title(), warning))
+		}
 	}
 	return caveats
 }
@@ -229,7 +241,7 @@ func (c *Capacity) WriteText(w io.Writer) error {
 	}
 	b.WriteByte('\n')
 	for _, text := range c.caveats() {
-		writeWrapped(&b, "note       ", text)
+		writeWrapped(&b, "note       ", plain(text))
 	}
 	for _, text := range c.Problems {
 		writeLines(&b, "problem    ", text)

@@ -53,3 +53,13 @@ func TestLagIsNoLackOfCallers(t *testing.T) {
 		}
 	}
 }
+
+func TestCapacityShowsTheWarningsOfItsResult(t *testing.T) {
+	t.Parallel()
+	low, best := &Report{OK: true, Warnings: []string{"pay never ran"}}, &Report{OK: true, Warnings: []string{"pay never returned"}}
+	c := &Capacity{Searches: []Search{{Rate: 20, Trials: []Trial{low.Trial(1), best.Trial(20)}}}}
+	var text strings.Builder
+	if err := c.WriteText(&text); err != nil || !strings.Contains(text.String(), "never returned") || strings.Contains(text.String(), "never ran") {
+		t.Errorf("got %v:\n%s", err, &text)
+	}
+}

@@ -1,8 +1,10 @@
 package report
 
 import (
+	"bytes"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -95,6 +97,44 @@ func TestCompareRunsErratic(t *testing.T) {
 		err = WriteRunsComparison(&text, a, b, d)
 		if got := find(t, d, "run", test.figure).Verdict; err != nil || got != test.want || !strings.Contains(text.String(), test.summary) {
 			t.Errorf("%+v: got %q, %v, and\n%s", test, got, err, &text)
+		}
+	}
+}
+
+func TestCompareNeedsWholeRuns(t *testing.T) {
+	t.Parallel()
+	stored := func(problem string) *Report {
+		r := oneStage(1, 1).report()
+		r.Generator.Kept, r.OK, r.Problems = true, problem == "", []string{problem}
+		read, err := Read(bytes.NewReader(written(t, r)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return read
+	}
+	whole, crashed := stored(""), stored("generator 2: cut short after 4s: shop1 exited")
+	for name, tt := range map[string]struct {
+		a, b             []*Report
+		isWorse, hasSame bool
+	}{
+		"both whole":     {[]*Report{whole}, []*Report{whole}, false, true},
+		"B crashed":      {[]*Report{whole}, []*Report{crashed}, true, false},
+		"one of B":       {[]*Report{whole, whole}, []*Report{whole, crashed}, true, false},
+		"A crashed":      {[]*Report{crashed}, []*Report{whole}, false, false},
+		"B failed later": {[]*Report{whole}, []*Report{stored("shop1 exited")}, true, true},
+	} {
+		found, err := CompareRuns(tt.a, tt.b)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var text strings.Builder
+		if err := WriteRunsComparison(&text, tt.a, tt.b, found); err != nil {
+			t.Fatal(err)
+		}
+		hasSame := slices.ContainsFunc(found, func(d Difference) bool { return d.Verdict == Same })
+		hidesCause := tt.isWorse && !strings.Contains(text.String(), "shop1 exited")
+		if AnyWorse(found) != tt.isWorse || hasSame != tt.hasSame || hidesCause {
+			t.Errorf("%s:\n%s", name, &text)
 		}
 	}
 }

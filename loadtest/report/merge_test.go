@@ -166,3 +166,40 @@ func TestMergeFollowsTheInjector(t *testing.T) {
 		t.Errorf("a tenth of one generator's calls is a twentieth of all, but the SLO is %+v", sum.SLO)
 	}
 }
+
+func TestMergeAlignsTheGenerators(t *testing.T) {
+	t.Parallel()
+	for _, offset := range []float64{-4, 0, 3} {
+		injector := simulation{
+			seed: 1, rate: 100, interval: 0.5,
+			stages: []stage{{name: "before", length: 5}, {name: "during kill:shop", length: 1, failing: 0.5}, {name: "after kill:shop", length: 6}},
+			faults: []Fault{{Spec: "kill:shop@5s", Round: 1, At: 5, Healed: -1, Settled: 6}},
+		}.report()
+		other := simulation{
+			seed: 2, rate: 300, interval: 0.5,
+			stages: []stage{{length: 5 - offset}, {length: 1, failing: 0.5}, {length: 6 + offset}},
+		}.report()
+		injector.Load.SettleS = 3 // the early end of the other load must not pass for an effect of the fault
+		injector.RecordingStarted = injector.Started.Add(time.Minute)
+		other.RecordingStarted = injector.RecordingStarted.Add(time.Duration(offset * float64(time.Second)))
+		sum, err := Merge(other, injector)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, check := range judged(t, sum, "errors[before]=0,errors[after]=0,recovery<2s,rate[before]<410,rate[after]>390") {
+			if !check.OK {
+				t.Errorf("offset %v: got %+v", offset, check)
+			}
+		}
+		var calls int64
+		for _, v := range sum.Intervals {
+			calls += v.ended()
+			if v.Rate > 450 {
+				t.Errorf("offset %v: the rate at %v s is %v", offset, v.From, v.Rate)
+			}
+		}
+		if calls != sum.Total.ended() || (len(sum.Problems) > 0) != (offset != 0) {
+			t.Errorf("offset %v: the intervals have %d of %d calls, with the problems %q", offset, calls, sum.Total.ended(), sum.Problems)
+		}
+	}
+}

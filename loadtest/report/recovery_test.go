@@ -1,6 +1,9 @@
 package report
 
-import "testing"
+import (
+	"math/rand/v2"
+	"testing"
+)
 
 func TestRecovery(t *testing.T) {
 	t.Parallel()
@@ -116,6 +119,57 @@ func TestRecoveryFromARollout(t *testing.T) {
 		r.MeasureRecovery()
 		if got := *r.Faults[0].RecoveryMS; got != want {
 			t.Errorf("%s: got %v ms, want %v", timeline, got, want)
+		}
+	}
+}
+
+// failingRun has 10 s before its fault and 20 s after it, in which calls fail with the given probabilities.
+func failingRun(rng *rand.Rand, callsPerInterval int, before, after float64) *Report {
+	r := &Report{
+		Load:   Load{DurationS: 30, Steps: []Step{{Rate: 10 * float64(callsPerInterval), ForS: 30}}},
+		Total:  Phase{To: 30},
+		Faults: []Fault{{At: 10, Healed: 12}},
+	}
+	for i := range 300 {
+		v := Interval{From: float64(i) / 10, To: float64(i+1) / 10, Counts: withFailures(0)}
+		chance := before
+		if i >= 100 {
+			chance = after
+		}
+		for range callsPerInterval {
+			if rng.Float64() < chance {
+				v.Errors["failed"]++
+			} else {
+				v.Good++
+			}
+		}
+		r.Intervals = append(r.Intervals, v)
+	}
+	r.Intervals[0].Errors["failed"] = max(1, r.Intervals[0].Failed()) // without any, each later one would count
+	return r
+}
+
+func TestRecoveryAmidFailures(t *testing.T) {
+	t.Parallel()
+	const runs = 100
+	for _, tt := range []struct {
+		callsPerInterval int
+		before, after    float64
+	}{
+		{1, 0, 0.25}, {2, 0, 0.15}, {2, 0.02, 0.3}, {100, 0, 0.005},
+		{1, 0.02, 0.02}, {2, 0.03, 0.03}, {2, 0.2, 0.2}, {100, 0.0005, 0.0005}, {100, 0.05, 0.05},
+	} {
+		rng, wrong := rand.New(rand.NewPCG(1, 2)), 0
+		for range runs {
+			r := failingRun(rng, tt.callsPerInterval, tt.before, tt.after)
+			r.MeasureRecovery()
+			if judged(t, r, "recovery<2s")[0].OK != (tt.before == tt.after) {
+				wrong++
+			}
+		}
+		t.Logf("%+v: %d of %d verdicts are wrong", tt, wrong, runs)
+		if wrong > runs/20 {
+			t.Fail()
 		}
 	}
 }

@@ -6,6 +6,7 @@ Requests come on standard input and replies go to standard output, a line of JSO
 import asyncio
 import contextvars
 import json
+import os
 import sys
 import threading
 import time
@@ -139,6 +140,22 @@ def with_threads(settings: Message) -> None:
             threads.submit(call, json.loads(line))
 
 
+async def read_stdin() -> asyncio.StreamReader:
+    loop = asyncio.get_running_loop()
+    reader = asyncio.StreamReader(limit=1 << 30)
+
+    def forward() -> None:
+        while data := os.read(sys.stdin.fileno(), 1 << 16):
+            loop.call_soon_threadsafe(reader.feed_data, data)
+        loop.call_soon_threadsafe(reader.feed_eof)
+
+    if sys.platform == "win32":  # its event loop cannot wait for an anonymous pipe
+        threading.Thread(target=forward, daemon=True).start()
+    else:
+        await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), sys.stdin)
+    return reader
+
+
 async def with_asyncio(settings: Message) -> None:
     async def call(request: Message) -> None:
         try:
@@ -147,8 +164,7 @@ async def with_asyncio(settings: Message) -> None:
             send(failed(request, error))
 
     tasks = set()  # the event loop keeps only weak references
-    requests = asyncio.StreamReader(limit=1 << 30)
-    await asyncio.get_running_loop().connect_read_pipe(lambda: asyncio.StreamReaderProtocol(requests), sys.stdin)
+    requests = await read_stdin()
     nodes, secret, callers = settings["nodes"], settings["secret"], settings["callers"]
     async with await pc.aio.connect(nodes, secret=secret, max_connections=callers) as cluster:
         proxy = cluster.proxy(settings["name"], interface(settings["marks"]), timeout=settings["timeout"])

@@ -34,6 +34,11 @@ def test_network_faults_and_kills_of_test_servers(tmp_path):
     assert report["ledger"]["lost"] == 0
 
 
+def test_python_clients(tmp_path):
+    command = "loadtest run --spawn nodes=1,replicas=1 --client python-threads,python-asyncio --callers 4 --duration 2s"
+    assert readme_load.run(wine.program(*command.split()), tmp_path)["total"]["good"] > 0
+
+
 @pytest.mark.parametrize(
     "fault", ["pause:bank@1s+1s", "random:bank@1s+1s", "stop:leader@1s", "restart:bank@1s", "rollout:bank@1s"]
 )
