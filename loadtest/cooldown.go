@@ -105,3 +105,32 @@ func (r *rest) await(ctx context.Context, w Work, call func(context.Context, led
 	}
 	return nil
 }
+
+// A probe makes one call of a workload outside of the load.
+type probe = func(context.Context, ledger.ID) error
+
+// planFinalRest decides how the target comes to rest after the load.
+func (r *run) planFinalRest(hasWorkAfterLoad bool) {
+	r.finalRest = r.rest
+	if r.finalRest == nil && hasWorkAfterLoad {
+		r.finalRest = newFinalRest(r.cfg, r.progress)
+	}
+}
+
+// awaitFinalRest waits until each workload is answered promptly.  Until then, a server may still work on
+// calls whose callers have given up.
+func (r *run) awaitFinalRest(ctx context.Context, probeOf func(Work) probe) error {
+	for _, w := range r.cfg.works {
+		err := r.finalRest.await(ctx, w, probeOf(w))
+		if err == nil {
+			continue
+		}
+		isBetweenTrials := r.rest != nil
+		if isBetweenTrials || ctx.Err() != nil {
+			return err
+		}
+		r.problem(false, "the run was finished although %s was still slow or failed: %v", w, err)
+		break
+	}
+	return nil
+}

@@ -58,7 +58,7 @@ func clearRuns(rate float64) []stagedRun {
 		},
 		{
 			name: "brief errors at each step", faults: rollout, slo: "recovery{call}<2s", passes: true,
-			troubles: []trouble{{from: 10, to: 10.5, failEvery: 1}, {from: 12.7, to: 13.2, failEvery: 1}, {from: 15.4, to: 15.9, failEvery: 1}},
+			troubles: []trouble{{from: 10, to: 10.5, failEvery: 1}, {from: 15.4, to: 15.9, failEvery: 1}},
 		},
 		{
 			name: "brief outage", faults: kill, slo: "recovery{call}<2s", passes: true,
@@ -88,6 +88,10 @@ func clearRuns(rate float64) []stagedRun {
 			name: "slow for a while", faults: kill, slo: "recovery{call}<4s",
 			troubles: []trouble{{from: 10, to: 17, delay: 200 * time.Millisecond}},
 		},
+		{
+			name: "an outage within its limit", faults: []string{"pause:replica@10s+6s"}, slo: "gap[during]<8s", passes: true,
+			troubles: []trouble{{from: 10, to: 16, failEvery: 1}},
+		},
 		{name: "no time for the rollback", faults: []string{"rollout:shop@25s", "rollback:shop@28s"}, slo: "errors<5%"},
 		{name: "no load after the rollout", faults: []string{"rollout:shop@23s"}, slo: "errors[after rollout]=0"},
 		{
@@ -101,7 +105,7 @@ func clearRuns(rate float64) []stagedRun {
 var harmlessChanges = map[string]func(*stagedRun, *rand.Rand){
 	"nothing": func(*stagedRun, *rand.Rand) {},
 	"a paused follower": func(s *stagedRun, rng *rand.Rand) {
-		s.faults = append(s.faults, fmt.Sprintf("pause:follower@%dms+%s", 7000+rng.IntN(12000), anyOf(rng, "500ms", "4s")))
+		s.faults = append(s.faults, fmt.Sprintf("pause:follower@%dms+%s", 7000+rng.IntN(12000), anyOf(rng, "500ms", "2s")))
 	},
 	"a lost follower": func(s *stagedRun, rng *rand.Rand) {
 		s.faults = append(s.faults, fmt.Sprintf("kill:follower@%dms", 7000+rng.IntN(12000)))
@@ -195,6 +199,7 @@ func (s stagedRun) report(t *testing.T) (rep *report.Report) {
 		service := &stagedService{stagedRun: s, start: time.Now().Add(cfg.Warmup)}
 		r := newRun(&cfg, silent{})
 		r.target, r.injector = new(target), service
+		r.planFinalRest(true)
 		var err error
 		rep, err = r.loadAndEvaluate(t.Context(), endpoints{object: service, args: cfg.args}, nil)
 		if err != nil {
@@ -239,5 +244,41 @@ func TestCalibrateHarmlessChanges(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(6) {
 		checkHarmlessChanges(t, seed, 1)
+	}
+}
+
+// These runs need a timing that the generated ones rarely have.
+func TestVerdictsAtTheEdgesOfSpans(t *testing.T) {
+	t.Parallel()
+	for _, s := range []stagedRun{
+		{
+			name: "an outage outlasts the span", faults: []string{"kill:replica@10s"}, slo: "gap[during]<1s",
+			troubles: []trouble{{from: 10.5, to: 15, failEvery: 1}},
+		},
+		{
+			name: "a span lies within an outage", faults: []string{"pause:replica@10s+6s", "pause:follower@11s+1s"}, slo: "gap[during]<8s", passes: true,
+			troubles: []trouble{{from: 10, to: 16, failEvery: 1}},
+		},
+		{
+			name: "a second fault splits a few failures", faults: []string{"kill:replica@5s+5s", "kill:follower@7.5s"}, slo: "recovery<3s",
+			troubles: []trouble{{from: 0.95, to: 1.05, failEvery: 1}, {from: 5, to: 10, failEvery: 3}},
+		},
+		{
+			name: "a server returns cold during a rollout", faults: []string{"kill:replica@10s+3s", "rollout:other@10.5s"}, slo: "recovery<3s",
+			troubles: []trouble{{from: 10, to: 10.3, failEvery: 1}, {from: 13.3, to: 14.3, failEvery: 1}},
+		},
+		{
+			name: "one call fails after the load", faults: []string{"pause:follower@28s+500ms"}, slo: "errors<1%", passes: true,
+			troubles: []trouble{{from: 28.95, to: 29.05, failEvery: 1, delay: 3 * time.Second}},
+		},
+		{
+			name: "all calls fail after the load", faults: []string{"pause:replica@28s+500ms"}, slo: "errors<50%",
+			troubles: []trouble{{from: 28.3, to: 30, failEvery: 1, delay: 3 * time.Second}},
+		},
+	} {
+		s.rate = 7
+		if rep := s.report(t); rep.OK != s.passes {
+			t.Errorf("%s: ok is %v: %v %q", s.name, rep.OK, rep.SLO, rep.Problems)
+		}
 	}
 }

@@ -62,7 +62,7 @@ func (r *run) report(ctx context.Context, m *measurement, members []failover.Mem
 func (r *run) doubts(m *measurement) {
 	for _, p := range r.pythons {
 		if err := p.Err(); err != nil {
-			r.problem(true, "%v", err)
+			r.cutShort("%v", err)
 		}
 	}
 	if m.short != nil {
@@ -76,7 +76,7 @@ func (r *run) doubts(m *measurement) {
 	if n := total.Errors[counter.ErrStale.Error()]; n > 0 {
 		r.problem(true, "the counter is not linearizable: %d replies missed an acknowledged call", n)
 	}
-	if last := finalPhase(m.record.Phases); last.Good == 0 && (last.Rate == 0 || total.Good == 0) {
+	if last := finalPhase(m.record, r.cfg.Length()); last.Good == 0 && (last.Rate == 0 || total.Good == 0) {
 		r.overload("no call succeeded in the last %v", (last.To - last.From).Round(10*time.Millisecond))
 	}
 	switch s := m.summary; {
@@ -113,14 +113,19 @@ func (r *run) doubtWarmup(rep *report.Report) {
 		total.Rate, succeeded, math.Floor(total.Latency.P99/1e6)+1)
 }
 
-// finalPhase returns the last phase, ignoring those that were too short for any call to end.
-func finalPhase(phases []traffic.Phase) traffic.Phase {
-	for _, p := range slices.Backward(phases) {
+// finalPhase returns the last phase, ignoring those that were too short for any call to end.  If the target
+// answered up to the end of the load, it also ignores later phases, which have only the slowest calls.
+func finalPhase(record traffic.Record, loadLength time.Duration) traffic.Phase {
+	answeredToTheEnd := slices.ContainsFunc(record.Intervals, func(v traffic.Interval) bool { return v.Good > 0 && v.To > loadLength-time.Second })
+	for _, p := range slices.Backward(record.Phases) {
+		if p.From >= loadLength && answeredToTheEnd {
+			continue
+		}
 		if p.Good > 0 || len(p.Errors) > 0 || p.To-p.From >= time.Second {
 			return p
 		}
 	}
-	return phases[0]
+	return record.Phases[0]
 }
 
 func (r *run) load() report.Load {

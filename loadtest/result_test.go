@@ -32,7 +32,7 @@ func TestLateGeneratorNeedsNoCallers(t *testing.T) {
 	for range 198 {
 		lag.RecordValue(1)
 	}
-	r := new(run)
+	r := newRun(&Config{}, nil)
 	r.doubts(&measurement{
 		summary: traffic.Summary{Due: 198, Begun: 196, Lag: lag},
 		record:  traffic.Record{Phases: []traffic.Phase{{Counts: traffic.Counts{Good: 198}}}},

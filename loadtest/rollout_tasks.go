@@ -8,7 +8,6 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/loadtest/fault"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/script"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/ledger"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
 )
 
@@ -56,14 +55,27 @@ func (s *scriptRun) afterDeployment(e fault.Event) {
 	}
 }
 
+// concludeCall tries the method of --call in the version that was deployed last.
+func (r *run) concludeCall(ctx context.Context, on endpoints) {
+	if r.deployed == nil {
+		return
+	}
+	probeOf := func(w Work) probe { return w.kind().make(w, on) }
+	if err := r.awaitFinalRest(ctx, probeOf); err != nil {
+		r.cutShort("the run could not be finished: %v", err)
+		return
+	}
+	r.tryLastVersion(ctx, probeOf)
+}
+
 // tryLastVersion repeats the preflight, since the load may have ended before a task met the version that
 // was deployed last.
-func (r *run) tryLastVersion(ctx context.Context, probe func(Work) func(context.Context, ledger.ID) error) {
+func (r *run) tryLastVersion(ctx context.Context, probeOf func(Work) probe) {
 	if r.deployed == nil {
 		return
 	}
 	for _, w := range r.cfg.works {
-		err := preflight(ctx, r.cfg.Timeout, probe(w))
+		err := preflight(ctx, r.cfg.Timeout, probeOf(w))
 		if err == nil {
 			continue
 		}

@@ -42,20 +42,21 @@ type run struct {
 	id       uint64                  // part of every call id
 	abort    context.CancelCauseFunc // cuts the run short
 
-	testbed  *testbed // the testbed; nil if the target is external
-	target   *target
-	client   caller // makes the calls to target
-	pythons  []*pyclient.Process
-	script   *scriptRun // nil without a script
-	started  time.Time
-	journal  *ledger.Journal // nil: the servers keep no ledger files
-	counter  *counter.Client // nil unless the target is a replicated counter, which has its own journal
-	events   *events.Client  // nil unless the workload is publish
-	topic    *topic.Topic
-	phases   *phases
-	injector injector // nil until the schedule begins, and without faults
-	control  *control // nil without --control
-	rest     *rest    // nil unless the run is one of several trials on the same target
+	testbed   *testbed // the testbed; nil if the target is external
+	target    *target
+	client    caller // makes the calls to target
+	pythons   []*pyclient.Process
+	script    *scriptRun // nil without a script
+	started   time.Time
+	journal   *ledger.Journal // nil: the servers keep no ledger files
+	counter   *counter.Client // nil unless the target is a replicated counter, which has its own journal
+	events    *events.Client  // nil unless the workload is publish
+	topic     *topic.Topic
+	phases    *phases
+	injector  injector // nil until the schedule begins, and without faults
+	control   *control // nil without --control
+	rest      *rest    // nil unless the run is one of several trials on the same target
+	finalRest *rest    // nil if nothing follows the load
 
 	mu         sync.Mutex // protects what follows, and orders calls of progress
 	faults     []report.Fault
@@ -142,7 +143,7 @@ func (r *run) loadAndEvaluate(ctx context.Context, on endpoints, members []failo
 	if r.script != nil {
 		r.concludeScript(ctx, m, rep)
 	} else if r.cfg.Call != "" && m.short == nil {
-		r.tryLastVersion(ctx, func(w Work) func(context.Context, ledger.ID) error { return w.kind().make(w, on) })
+		r.concludeCall(ctx, on)
 	}
 	r.evaluate(ctx, rep)
 	return rep, nil
@@ -266,15 +267,16 @@ func (r *run) check(ctx context.Context) (endpoints, []failover.Member, error) {
 			t.breakdown.Expect(m.URI)
 		}
 	}
+	r.planFinalRest(r.cfg.Call != "" && len(r.cfg.rollouts()) > 0)
 	for _, w := range r.cfg.works {
-		probe := on
+		probed := on
 		if w.Kind == workCall {
-			probe.object = noIterators{on.object}
+			probed.object = noIterators{on.object}
 		}
-		call := w.kind().make(w, probe)
+		call := w.kind().make(w, probed)
 		err := preflight(ctx, r.cfg.Timeout, call)
-		if err == nil && r.rest != nil {
-			err = r.rest.learn(ctx, r.cfg.Timeout, w, len(members), call)
+		if err == nil && r.finalRest != nil {
+			err = r.finalRest.learn(ctx, r.cfg.Timeout, w, len(members), call)
 		}
 		if err != nil {
 			if e, ok := errors.AsType[*python.Exception](err); ok && e.Is(python.AttributeError) && w.Kind != workCall {

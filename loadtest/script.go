@@ -34,7 +34,6 @@ type scriptRun struct {
 	log       *os.File   // nil without --logs
 
 	expected map[string]*atomic.Int64 // expected exceptions after the warm-up, by task
-	rest     *rest                    // nil if nothing follows the load
 	servers  int                      // how many servers an external TARGET had before the load
 	checks   []report.Check           // the finished checks
 	coverage versionCoverage          // needs no lock, since rollouts run one at a time
@@ -127,15 +126,11 @@ func (r *run) prepareScript(ctx context.Context) error {
 			return fmt.Errorf("the check %s failed before the load: %v", name, err)
 		}
 	}
-	s.rest = r.rest
-	hasWorkAfterLoad := len(s.Checks) > 0 || len(c.rollouts()) > 0
-	if s.rest == nil && hasWorkAfterLoad {
-		s.rest = newFinalRest(c, r.progress)
-	}
+	r.planFinalRest(len(s.Checks) > 0 || len(c.rollouts()) > 0)
 	for _, w := range c.works {
 		err := preflight(ctx, c.Timeout, r.probeTask(w, script.Wrong))
-		if err == nil && s.rest != nil {
-			err = s.rest.learn(ctx, c.Timeout, w, restSamples, r.probeTask(w, script.Wrong, script.Raised))
+		if err == nil && r.finalRest != nil {
+			err = r.finalRest.learn(ctx, c.Timeout, w, restSamples, r.probeTask(w, script.Wrong, script.Raised))
 		}
 		if err != nil {
 			return fmt.Errorf("preflight %s: %w", w, err)
@@ -185,7 +180,7 @@ func (r *run) concludeScript(ctx context.Context, m *measurement, rep *report.Re
 // finishChecks lets the service come to rest, and then finishes the checks, the last one first.
 func (r *run) finishChecks(ctx context.Context) {
 	s := r.script
-	if s.rest == nil {
+	if r.finalRest == nil {
 		return
 	}
 	if err := r.awaitQuiet(ctx); err != nil {
@@ -214,24 +209,15 @@ func (r *run) awaitQuiet(ctx context.Context) error {
 	if err := r.awaitServers(ctx); err != nil {
 		return err
 	}
-	// A server may still work on calls whose callers have given up.  That is over when it answers promptly.
-	for _, w := range r.cfg.works {
-		err := s.rest.await(ctx, w, r.probeTask(w, script.Wrong, script.Raised))
-		isBetweenTrials := r.rest != nil
-		if err != nil && (isBetweenTrials || ctx.Err() != nil) {
-			return err
-		}
-		if err != nil {
-			r.problem(false, "the run was finished although %s was still slow or failed: %v", w, err)
-			break
-		}
+	if err := r.awaitFinalRest(ctx, func(w Work) probe { return r.probeTask(w, script.Wrong, script.Raised) }); err != nil {
+		return err
 	}
-	r.tryLastVersion(ctx, func(w Work) func(context.Context, ledger.ID) error { return r.probeTask(w, script.Wrong) })
+	r.tryLastVersion(ctx, func(w Work) probe { return r.probeTask(w, script.Wrong) })
 	s.coverage.end(s.Counts())
-	waiting, cancel := context.WithTimeout(ctx, s.rest.recoveryTimeout)
+	waiting, cancel := context.WithTimeout(ctx, r.finalRest.recoveryTimeout)
 	defer cancel()
 	if running := s.AwaitTasks(waiting); running > 0 {
-		return fmt.Errorf("%d tasks still ran %v after the load: give everything that they wait for a timeout", running, s.rest.recoveryTimeout)
+		return fmt.Errorf("%d tasks still ran %v after the load: give everything that they wait for a timeout", running, r.finalRest.recoveryTimeout)
 	}
 	return nil
 }
@@ -245,13 +231,19 @@ func (r *run) awaitServers(ctx context.Context) error {
 	if r.cfg.Target == "" || r.injector == nil || slices.ContainsFunc(r.cfg.faults, mayEndServer) || r.injector.outage(ctx) != "" {
 		return nil
 	}
-	return poll(ctx, func(ctx context.Context) error {
+	err := poll(ctx, func(ctx context.Context) error {
 		servers, err := r.target.countServers(ctx)
 		if err == nil && servers < r.script.servers {
 			return fmt.Errorf("%s has %d servers, and had %d before the faults", r.cfg.Target, servers, r.script.servers)
 		}
 		return err
 	})
+	// The command that ends a node may take down its whole machine, and a server with it.
+	if err != nil && ctx.Err() == nil && slices.ContainsFunc(r.cfg.faults, isPermanent) {
+		r.warnings = append(r.warnings, fmt.Sprintf("the run was finished although servers were missing: %v", err))
+		return nil
+	}
+	return err
 }
 
 // countServers returns the number of processes that serve an external target now.

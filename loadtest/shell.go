@@ -34,13 +34,19 @@ func execute(ctx context.Context, command string, timeout time.Duration) error {
 	// command that undoes a fault.
 	cmd := spawn.Shell(ctx, command)
 	cmd.WaitDelay = cleanUpTimeout
+	var cleanUpUntil time.Time // zero unless the command was interrupted
 	cmd.Cancel = func() error {
 		if errors.Is(context.Cause(ctx), timedOut) {
 			return spawn.SignalGroup(cmd.Process.Pid, syscall.SIGKILL)
 		}
+		cleanUpUntil = time.Now().Add(cleanUpTimeout)
 		return spawn.SignalGroup(cmd.Process.Pid, syscall.SIGTERM)
 	}
 	out, err := runWithOutput(cmd)
+	// The shell dies of SIGTERM at once, while a script that it has started may still clean up.
+	for time.Now().Before(cleanUpUntil) && spawn.HasGroup(cmd.Process.Pid) {
+		time.Sleep(statusPoll)
+	}
 	if err == nil {
 		return nil
 	}

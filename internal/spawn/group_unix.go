@@ -16,3 +16,6 @@ func OwnGroup() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true
 
 // SignalGroup sends a signal to the process group that the child pid leads.
 func SignalGroup(pid int, s syscall.Signal) error { return syscall.Kill(-pid, s) }
+
+// HasGroup reports whether a process is left in the group that the child pid has led.
+func HasGroup(pid int) bool { return SignalGroup(pid, 0) == nil }

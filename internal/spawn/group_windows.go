@@ -29,3 +29,6 @@ func SignalGroup(pid int, _ syscall.Signal) error {
 	}
 	return p.Kill()
 }
+
+// HasGroup is false, since SignalGroup leaves no process.
+func HasGroup(int) bool { return false }

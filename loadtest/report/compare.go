@@ -145,6 +145,10 @@ func sameKind(a, b *Report, nameA, nameB string) error {
 		}
 		return fmt.Errorf("the generator was saturated in %s, so its figures are not the target's: repeat it with more --processes, or a lower --rate", name)
 	}
+	faultsA, faultsB := faultSpecs(a), faultSpecs(b)
+	if a.CutShort || b.CutShort { // a report has only the faults that have begun
+		faultsA, faultsB = "", ""
+	}
 	for _, c := range []struct {
 		what string
 		a, b any
@@ -152,7 +156,7 @@ func sameKind(a, b *Report, nameA, nameB string) error {
 		{"kind of target", a.Target.Kind, b.Target.Kind},
 		{"proxy in front of the target", a.Target.Proxied, b.Target.Proxied},
 		{"load", a.Load.essence(), b.Load.essence()},
-		{"faults", faultSpecs(a), faultSpecs(b)},
+		{"faults", faultsA, faultsB},
 	} {
 		if c.a != c.b {
 			return fmt.Errorf("the runs are not of the same kind: %s is %q in %s, %q in %s: compare runs of the same command",
@@ -184,6 +188,9 @@ func faultSpecs(r *Report) string {
 
 func comparePhases(a *Report, i int, b *Report, j int) []Difference {
 	pa, pb := a.Phases[i], b.Phases[j]
+	if a.isSliver(pa) || b.isSliver(pb) {
+		return []Difference{{Phase: pa.Name, Figure: "rate", A: pa.Rate, B: pb.Rate, Verdict: NotKnown, Reason: "the phase is too short for a call"}}
+	}
 	if (pa.ended() == 0) != (pb.ended() == 0) {
 		// Nothing ended on one side: that is a difference, however few intervals there are, and
 		// there is nothing else to compare.

@@ -79,6 +79,9 @@ func (r *Report) eachMetric(visit func(metric, float64)) {
 	seen := map[string]int{}
 	for _, p := range r.Phases {
 		seen[p.Name]++
+		if r.isSliver(p) {
+			continue
+		}
 		of := func(figure string, resolution float64) metric {
 			return metric{p.Name, seen[p.Name], figure, resolution}
 		}

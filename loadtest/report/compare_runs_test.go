@@ -112,7 +112,11 @@ func TestCompareNeedsWholeRuns(t *testing.T) {
 		}
 		return read
 	}
-	whole, crashed := stored(""), stored("generator 2: cut short after 4s: shop1 exited")
+	whole, crashed := stored(""), stored("generator 2: cut short after 4s: shop1 exited\nTraceback")
+	withFault, withSliver, withEmptySliver := stored(""), stored(""), stored("")
+	withFault.Faults = []Fault{{Spec: "rollback:shop@8s", At: 8}}
+	withSliver.Phases = append(withSliver.Phases, Phase{Name: "during pause:a", To: 0.001, Rate: 1000, Counts: Counts{Good: 1}})
+	withEmptySliver.Phases = append(withEmptySliver.Phases, Phase{Name: "during pause:a", To: 0.001})
 	for name, tt := range map[string]struct {
 		a, b             []*Report
 		isWorse, hasSame bool
@@ -120,6 +124,8 @@ func TestCompareNeedsWholeRuns(t *testing.T) {
 		"both whole":     {[]*Report{whole}, []*Report{whole}, false, true},
 		"B crashed":      {[]*Report{whole}, []*Report{crashed}, true, false},
 		"one of B":       {[]*Report{whole, whole}, []*Report{whole, crashed}, true, false},
+		"before a fault": {[]*Report{withFault}, []*Report{crashed}, true, false},
+		"a sliver":       {[]*Report{withSliver}, []*Report{withEmptySliver}, false, true},
 		"A crashed":      {[]*Report{crashed}, []*Report{whole}, false, false},
 		"B failed later": {[]*Report{whole}, []*Report{stored("shop1 exited")}, true, true},
 	} {
@@ -132,7 +138,7 @@ func TestCompareNeedsWholeRuns(t *testing.T) {
 			t.Fatal(err)
 		}
 		hasSame := slices.ContainsFunc(found, func(d Difference) bool { return d.Verdict == Same })
-		hidesCause := tt.isWorse && !strings.Contains(text.String(), "shop1 exited")
+		hidesCause := tt.isWorse && !strings.Contains(text.String(), "shop1 exited\n")
 		if AnyWorse(found) != tt.isWorse || hasSame != tt.hasSame || hidesCause {
 			t.Errorf("%s:\n%s", name, &text)
 		}

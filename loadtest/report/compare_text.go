@@ -23,7 +23,7 @@ func WriteRunsComparison(w io.Writer, a, b []*Report, d []Difference) error {
 			writeWrapped(&text, fmt.Sprintf("%c  ", 'A'+side), plain(fmt.Sprintf("%s, started %s, pyro-cluster %s, %s",
 				r.title(), r.Started.Format("2006-01-02 15:04:05 MST"), r.Environment.Version, r.Environment.CPU)))
 			for _, problem := range r.Problems {
-				writeWrapped(&text, "   problem: ", plain(problem))
+				writeLines(&text, "   problem: ", problem)
 			}
 		}
 	}

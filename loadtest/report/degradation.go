@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"math"
 	"slices"
 )
@@ -98,10 +99,16 @@ func (n normalService) limitOfGaps(longest float64) float64 {
 
 // expectedRate returns the successful calls a second that are normal at a time.
 func (n normalService) expectedRate(at float64) float64 {
-	if offered := n.load.asked(at); offered != nil {
-		return *offered * (1 - n.errorRate)
+	offered := n.load.asked(at)
+	if offered == nil {
+		return n.closedRate
 	}
-	return n.closedRate
+	lowest := *offered
+	if n.load.Generators > 1 { // those that began later or earlier may be in another step
+		ofLatest, ofEarliest := n.load.asked(at-n.load.From), n.load.asked(at+n.load.DurationS-n.load.end())
+		lowest = min(lowest, *ofLatest, *cmp.Or(ofEarliest, offered))
+	}
+	return lowest * (1 - n.errorRate)
 }
 
 // lastingSeconds returns how long a degradation must be to count as lasting.  In a closed loop with few

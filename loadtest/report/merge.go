@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 	"time"
@@ -19,7 +18,8 @@ import (
 // Calls, errors and ledgers are added, rates, callers, steps and CPU time too; histograms are
 // merged, so that quantiles are those of all calls; the longest gap and the soonest first
 // successful call are those of any generator.  An interval is added to the first report's interval
-// that is nearest to its midpoint.  That goes by the generators' clocks, or by the time since each began
+// that is nearest to its midpoint, or to one during a fault that it overlaps.
+// That goes by the generators' clocks, or by the time since each began
 // to record if several have injected faults.  If they began further apart than an interval, that is noted as a
 // problem.  Faults that several generators report are
 // kept once.  Environment, command, seed and start are those of the first report.  Baselines are
@@ -301,19 +301,19 @@ func collect[T any](reports []*Report, of func(*Report) T) []T {
 func (m *merger) sumIntervals(of func(*Report) []Interval) ([]Interval, error) {
 	first := m.reports[0]
 	parts := make([][]Counts, len(first.Intervals))
-	replies := make([]int64, len(first.Intervals))
+	replies := make([]float64, len(first.Intervals))
 	for _, r := range m.reports {
 		for i, v := range of(r) {
 			if len(first.Intervals) == 0 {
 				return nil, errors.New("the first report has no intervals, and others have")
 			}
 			if r != first || i >= len(parts) {
-				i = first.intervalAt(v.middle(), v.Phase)
+				i = first.placeOf(v)
 			}
 			parts[i] = append(parts[i], v.Counts)
-			// Calls outside of the first report's recording count at its edge, but must not raise the rate there.
-			if first.Intervals[i].distance(v.middle()) == 0 {
-				replies[i] += v.replies()
+			// The rate is spread over the time that the interval covers, wherever its calls count.
+			for j, overlap := range first.overlapping(v) {
+				replies[j] += float64(v.replies()) * overlap / (v.To - v.From)
 			}
 		}
 	}
@@ -325,33 +325,11 @@ func (m *merger) sumIntervals(of func(*Report) []Interval) ([]Interval, error) {
 			return nil, fmt.Errorf("interval %d: %w", i, err)
 		}
 		if length := v.To - v.From; length > 0 {
-			v.Rate = min(float64(replies[i])/length, maxNumber)
+			v.Rate = min(replies[i]/length, maxNumber)
 		}
 	}
 	return sum, nil
 }
-
-// intervalAt returns the index of the interval that contains at, or is nearest to it.  A tie goes
-// to the interval in the given phase.
-func (r *Report) intervalAt(at float64, phase int) int {
-	// Intervals are sorted, so the nearest is next to the first that begins at or after at.
-	end := len(r.Intervals)
-	first, _ := slices.BinarySearchFunc(r.Intervals, at, func(v Interval, at float64) int { return cmp.Compare(v.From, at) })
-	best, bestDistance := -1, math.Inf(1)
-	for i := max(first-2, 0); i < min(first+2, end); i++ {
-		distance := r.Intervals[i].distance(at)
-		if r.Intervals[i].Phase != phase {
-			distance += 1e-9 // breaks ties in favor of the same phase
-		}
-		if distance < bestDistance {
-			best, bestDistance = i, distance
-		}
-	}
-	return best
-}
-
-// distance is how far a time is from an interval; 0 within it.
-func (v Interval) distance(at float64) float64 { return max(v.From-at, at-v.To, 0) }
 
 // sumPhases adds phases of one name; the span is that of the first.
 func sumPhases(parts []Phase) (Phase, error) {

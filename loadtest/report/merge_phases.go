@@ -1,7 +1,10 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
+	"iter"
+	"math"
 	"slices"
 	"time"
 )
@@ -86,7 +89,7 @@ func (r *Report) takePhasesOf(other *Report) error {
 	}
 	r.Stragglers = nil // stragglers refer to the original phases
 	for i, v := range r.Intervals {
-		r.Intervals[i].Phase = other.Intervals[other.intervalAt(v.middle(), -1)].Phase
+		r.Intervals[i].Phase = other.Intervals[other.placeOf(v)].Phase
 	}
 	var err error
 	if r.Phases, err = r.addUpPhases(other.Phases); err != nil {
@@ -99,3 +102,53 @@ func (r *Report) takePhasesOf(other *Report) error {
 	}
 	return nil
 }
+
+// placeOf returns the index of the interval in which the calls of another generator's interval count.  If
+// that lies partly in a fault, they count for the fault, whose effects must not appear before or after it.
+func (r *Report) placeOf(v Interval) int {
+	isDuringFault := func(i int) bool { return r.Phases[r.Intervals[i].Phase].is(during) }
+	nearest := r.intervalAt(v.middle(), v.Phase)
+	if isDuringFault(nearest) {
+		return nearest
+	}
+	for i := range r.overlapping(v) {
+		if isDuringFault(i) {
+			return i
+		}
+	}
+	return nearest
+}
+
+// overlapping yields the index of each interval that shares time with v, and how many seconds.
+func (r *Report) overlapping(v Interval) iter.Seq2[int, float64] {
+	return func(yield func(int, float64) bool) {
+		for i := r.intervalAt(v.From, -1); i < len(r.Intervals) && r.Intervals[i].From < v.To; i++ {
+			overlap := min(v.To, r.Intervals[i].To) - max(v.From, r.Intervals[i].From)
+			if overlap > 0 && !yield(i, overlap) {
+				return
+			}
+		}
+	}
+}
+
+// intervalAt returns the index of the interval that contains at, or is nearest to it.  A tie goes
+// to the interval in the given phase.
+func (r *Report) intervalAt(at float64, phase int) int {
+	// Intervals are sorted, so the nearest is next to the first that begins at or after at.
+	end := len(r.Intervals)
+	first, _ := slices.BinarySearchFunc(r.Intervals, at, func(v Interval, at float64) int { return cmp.Compare(v.From, at) })
+	best, bestDistance := -1, math.Inf(1)
+	for i := max(first-2, 0); i < min(first+2, end); i++ {
+		distance := r.Intervals[i].distance(at)
+		if r.Intervals[i].Phase != phase {
+			distance += 1e-9 // breaks ties in favor of the same phase
+		}
+		if distance < bestDistance {
+			best, bestDistance = i, distance
+		}
+	}
+	return best
+}
+
+// distance is how far a time is from an interval; 0 within it.
+func (v Interval) distance(at float64) float64 { return max(v.From-at, at-v.To, 0) }

@@ -2,6 +2,7 @@ package report
 
 import (
 	"bytes"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -200,6 +201,43 @@ func TestMergeAlignsTheGenerators(t *testing.T) {
 		}
 		if calls != sum.Total.ended() || (len(sum.Problems) > 0) != (offset != 0) {
 			t.Errorf("offset %v: the intervals have %d of %d calls, with the problems %q", offset, calls, sum.Total.ended(), sum.Problems)
+		}
+	}
+}
+
+// The intervals of a generator without faults do not end with the phases, nor do its steps.
+func TestMergeOfALateGenerator(t *testing.T) {
+	t.Parallel()
+	const faultAt, faultEnd, stepAt = 6, 8, 9
+	generator := func(start, rate float64) *Report {
+		r := &Report{Schema: Schema, OK: true, Phases: []Phase{{To: 20}}, Total: Phase{To: 20}}
+		r.Load = Load{DurationS: 20, SettleS: 2, Steps: []Step{{rate, stepAt}, {10 * rate, 20 - stepAt}}}
+		r.RecordingStarted = time.UnixMilli(int64(1e6 + 1e3*start))
+		for at := 0.0; at < 20; at++ {
+			v := Interval{From: at, To: at + 1, Rate: *r.Load.asked(at)}
+			if start+v.To > faultAt && start+v.From < faultEnd {
+				v.Counts = withFailures(1)
+			}
+			v.Good = int64(v.Rate)
+			r.Intervals = append(r.Intervals, v)
+		}
+		return r
+	}
+	injector := generator(0, 10)
+	injector.Faults = []Fault{{Spec: "kill:shop@6s", At: faultAt, Healed: faultEnd, Settled: faultEnd}}
+	injector.Phases = []Phase{{Name: "before", To: faultAt}, {Name: "during kill:shop", From: faultAt, To: faultEnd}, {Name: "after kill:shop", From: faultEnd, To: 20}}
+	for i, v := range injector.Intervals {
+		injector.Intervals[i].Phase = slices.IndexFunc(injector.Phases, func(p Phase) bool { return v.To <= p.To })
+	}
+	for _, offset := range []float64{0.3, 0.7, 2.6} {
+		sum, err := Merge(injector, generator(offset, 30))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, check := range judged(t, sum, "errors[before]=0,errors[after]=0,recovery=2s") {
+			if !check.OK {
+				t.Errorf("offset %v: got %+v", offset, check)
+			}
 		}
 	}
 }

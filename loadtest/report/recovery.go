@@ -80,10 +80,17 @@ func (r *Report) degradations(normal normalService) []degradation {
 		bounds = append(bounds, f.At)
 	}
 	slices.Sort(bounds)
+	var previous []degradation // the failures in the time of the previous fault
 	for i, from := range bounds[:len(bounds)-1] {
 		intervals := r.intervalsEnding(from, bounds[i+1])
 		found = append(found, normal.stretches(intervals)...)
-		found = append(found, normal.failingStretches(intervals)...)
+		failures := normal.failingStretches(intervals)
+		found = append(found, failures...)
+		// But a harmless fault may split a stretch into parts that have too few calls.
+		if i > 0 && (len(previous) == 0 || len(failures) == 0) {
+			found = append(found, normal.failingStretches(r.intervalsEnding(bounds[i-1], bounds[i+1]))...)
+		}
+		previous = failures
 	}
 	slices.SortStableFunc(found, func(a, b degradation) int { return cmp.Compare(a.ended, b.ended) })
 	return found
@@ -126,7 +133,7 @@ func (r *Report) recovery(f Fault, degraded []degradation, normal normalService)
 				start = max(f.At, min(d.began, injected))
 			}
 			// Nor is a fault without a visible effect charged for the time until another one hits.
-			isHarmlessNow := end == f.At || start > f.At || d.began >= over
+			isHarmlessNow := end == f.At || start > f.At || d.began >= settled
 			if followsNormalService && isHarmlessNow && r.isHitOfOther(f, d, normal) {
 				start = max(start, d.began)
 			}

@@ -30,7 +30,7 @@ func hasPartWithPrefix(name, prefix string) bool {
 // phasesOf returns the spans whose name begins with c.phase.  If there are none, it returns the
 // spans in which a later part of the name begins with c.phase.
 func (c Condition) phasesOf(r *Report) ([]Phase, error) {
-	spans, err := r.spans()
+	spans, err := r.namedSpans()
 	if err != nil {
 		return nil, err
 	}
@@ -50,6 +50,9 @@ func (c Condition) phasesOf(r *Report) ([]Phase, error) {
 			if p, err = p.withStragglers(s.stragglers); err != nil {
 				return nil, err
 			}
+		}
+		if c.figure.name == "gap" && p.is(during) {
+			p = r.withOpenGaps(p)
 		}
 		covered = append(covered, p)
 	}

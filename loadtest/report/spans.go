@@ -63,8 +63,8 @@ func (p Phase) is(relation string) bool {
 	return strings.HasPrefix(fault, relation)
 }
 
-// spans returns all that a condition can name.
-func (r *Report) spans() ([]span, error) {
+// namedSpans returns all that a condition can name.
+func (r *Report) namedSpans() ([]span, error) {
 	var ofFaults []span
 	isInFault := make([]bool, len(r.Phases))
 	for _, f := range r.Faults {

@@ -2,6 +2,7 @@ package report
 
 import (
 	"fmt"
+	"math"
 	"slices"
 )
 
@@ -34,4 +35,16 @@ func (p Phase) withStragglers(stragglers []Stragglers) (Phase, error) {
 	}
 	p.Counts = counts
 	return p, nil
+}
+
+// withOpenGaps returns the phase with the gaps that were open at its end, and the replies that closed them.
+// A gap is recorded only where it ends.
+func (r *Report) withOpenGaps(p Phase) Phase {
+	for _, v := range r.intervalsEnding(p.To, math.Inf(1)) {
+		if v.To-v.GapMS/1e3 < p.To {
+			p.GapMS = max(p.GapMS, v.GapMS)
+			p.Good += v.Good
+		}
+	}
+	return p
 }

@@ -18,7 +18,7 @@ func (r *Report) ofWork(name string) *Report {
 	}
 	w := r.Works[i]
 	part := &Report{
-		Schema: r.Schema, Run: r.Run, Target: r.Target, Load: r.Load, Faults: slices.Clone(r.Faults),
+		Schema: r.Schema, Run: r.Run, Target: r.Target, Load: r.Load, CutShort: r.CutShort, Faults: slices.Clone(r.Faults),
 		Total: Phase{From: r.Total.From, To: r.Total.To, Rate: w.Rate, Counts: w.Counts},
 	}
 	part.Stragglers = stragglersOfWork(r.Stragglers, name)

@@ -167,7 +167,7 @@ def test_what_a_fault_has_started_keeps_running_and_printing(shared_cluster):
 
 
 def test_an_interrupted_rollout_has_time_to_clean_up(shared_cluster):
-    rollout = "rollout=trap 'sleep 3; touch cleaned; exit' TERM; sleep 60 & touch begun; wait"
+    rollout = "rollout=(trap 'sleep 3; touch cleaned; exit' TERM; sleep 60 & touch begun; wait) && true"
     flags = ["--ns", shared_cluster.address, "--fault", "rollout:shop@0s", "--fault-exec", rollout]
     with subprocess.Popen(command(*flags, script=IDLE_SCRIPT)) as tester:
         wait_until(Path("begun").exists)
