@@ -17,12 +17,14 @@ import (
 //
 // Calls, errors and ledgers are added, rates, callers, steps and CPU time too; histograms are
 // merged, so that quantiles are those of all calls; the longest gap and the soonest first
-// successful call are those of any generator.  An interval is added to the first report's interval
-// that is nearest to its midpoint, or to one during a fault that it overlaps.
-// That goes by the generators' clocks, or by the time since each began
-// to record if several have injected faults.  If they began further apart than an interval, that is noted as a
-// problem.  Faults that several generators report are
-// kept once.  Environment, command, seed and start are those of the first report.  Baselines are
+// successful call are those of any generator.
+//
+// An interval is added to the first report's interval that is nearest to its midpoint, or to one during
+// a fault that it overlaps.  That goes by the generators' clocks, or by the time since each began to
+// record if several have injected faults.  An offset of more than an interval is noted as a problem.
+//
+// Faults that several generators report are kept once.
+// Environment, command, seed and start are those of the first report.  Baselines are
 // left out, as they ran on the generators one by one.  The conditions of the SLO are evaluated anew
 // for the sum.  The sum is OK if they hold and no generator had a problem that failed its run; that
 // is assumed of any report that is not OK and has problems.
