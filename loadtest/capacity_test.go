@@ -140,7 +140,7 @@ func TestCapacityRefusals(t *testing.T) {
 func TestEmptyLastPhase(t *testing.T) {
 	t.Parallel()
 	for good, want := range map[int64]bool{100: false, 0: true} {
-		r := new(run)
+		r := newRun(&Config{}, nil)
 		r.doubts(&measurement{record: traffic.Record{Phases: []traffic.Phase{
 			{To: 5 * time.Second, Counts: traffic.Counts{Good: good}},
 			{From: 5 * time.Second, To: 5001 * time.Millisecond},

@@ -37,20 +37,24 @@ var flagSections = map[string][]section{
 		{"Security towards clients", []string{"tls-cert", "tls-key", "tls-client-ca", "acl-file", "tls", "tls-ca", "tls-common-name", "secret-file", "accept-pickle"}},
 		{"Logging and tracing", []string{"log-level", "log-format", "audit-log", "otlp", "pprof"}},
 	},
-	"loadtest run":      loadtestSections,
-	"loadtest capacity": loadtestSections,
+	"loadtest run":      loadtestSections(section{"Rarely needed", []string{"csv", "baseline", "control"}}),
+	"loadtest capacity": loadtestSections(section{"Search", []string{"max-rate", "precision", "overload"}}),
 }
 
-var loadtestSections = []section{
-	{"Basics", []string{"rate", "duration", "callers", "slo", "scenario"}},
-	{"Search", []string{"max-rate", "precision", "overload"}},
-	{"Processes to start", []string{"spawn", "command", "next", "ready", "logs"}},
-	{"Faults", []string{"fault", "settle", "fault-exec", "fault-timeout", "dry-run", "control"}},
-	{"Reports", []string{"html", "json", "junit", "csv", "name", "interval"}},
-	{"Load generator", []string{"warmup", "drain", "seed", "python", "processes"}},
-	{"Workloads without a script", []string{"call", "string", "work", "replicated", "baseline"}},
-	{"Clients without a script", []string{"client", "contract", "serializer", "connections", "pick", "no-hedging", "silence-timeout", "via-router"}},
-	connectionSection,
+// loadtestSections returns the sections that run and capacity share, and one with a command's own flags.
+func loadtestSections(own section) []section {
+	return []section{
+		{"Basics", []string{"rate", "duration", "callers", "slo", "scenario"}},
+		{"Processes to start", []string{"spawn", "command", "next", "ready", "logs"}},
+		{"Faults", []string{"fault", "settle", "fault-exec", "fault-timeout", "dry-run"}},
+		{"Reports", []string{"html", "json", "junit", "name", "interval"}},
+		{"Load generator", []string{"warmup", "drain", "seed", "python", "processes"}},
+		{"Workloads without a script", []string{"call", "string", "work", "replicated"}},
+		{"Clients without a script", []string{"client", "contract", "serializer", "connections", "pick", "no-hedging", "silence-timeout", "via-router"}},
+		own,
+		connectionSection,
+		{"Output, timeout and tracing", []string{"output", "timeout", "otlp"}},
+	}
 }
 
 // help prints the help of commands.
