@@ -52,7 +52,7 @@ func (r *run) breakThings(ctx, recording context.Context, rec *traffic.Recorder,
 	if len(r.cfg.faults) == 0 {
 		return nil
 	}
-	if r.injector == nil {
+	if r.injector == nil { // tests in simulated time bring their own
 		r.injector = r.newInjector(load, rec)
 	}
 	in := &watched{injector: r.injector, load: load, rounds: map[fault.Spec]int{}, begins: r.beforeFault}
@@ -99,6 +99,7 @@ func (r *run) beforeFault(s fault.Spec, round int, targets []string) {
 }
 
 // closeSpans gives each fault the end of its span, which is at the latest that of the recording.
+// beforeFault has added the faults and their spans in the same order.
 func (r *run) closeSpans(record traffic.Record) {
 	for i, span := range r.phases.spans {
 		end := min(cmp.Or(span.to, record.Total.To), record.Total.To)

@@ -227,8 +227,12 @@ func (r *run) awaitServers(ctx context.Context) error {
 	if r.testbed != nil {
 		return r.testbed.awaitPrograms(ctx)
 	}
+	if r.cfg.Target == "" || r.injector == nil {
+		return nil
+	}
 	mayEndServer := func(f fault.Spec) bool { return isPermanent(f) && !meansOnlyNodes(f.Target) }
-	if r.cfg.Target == "" || r.injector == nil || slices.ContainsFunc(r.cfg.faults, mayEndServer) || r.injector.outage(ctx) != "" {
+	mayStayMissing := slices.ContainsFunc(r.cfg.faults, mayEndServer) || r.injector.outage(ctx) != ""
+	if mayStayMissing {
 		return nil
 	}
 	err := poll(ctx, func(ctx context.Context) error {

@@ -91,7 +91,8 @@ func margin(figure string) float64 {
 //   - twice, lost and phantom are over the whole run and have no tolerance: one more is worse.
 //     They are not judged if a side has no ledger, or one that could not be read to its end.
 //
-// A phase in which no call ended on one side is worse there.  For a script, p50, p99 and errors are also
+// A phase in which no call ended on one side is worse there, unless it was too short for a call.
+// For a script, p50, p99 and errors are also
 // compared for each task, and one more wrong answer or failed check is worse.
 //
 // B is worse in the figure "failed-runs" if it alone was cut short, or failed for another reason than its

@@ -40,7 +40,8 @@ func align(reports []*Report) ([]*Report, error) {
 func hasFaults(r *Report) bool { return len(r.Faults) > 0 }
 
 func hasSeveralInjectors(reports []*Report) bool {
-	return slices.ContainsFunc(reports[slices.IndexFunc(reports, hasFaults)+1:], hasFaults)
+	first := slices.IndexFunc(reports, hasFaults)
+	return first >= 0 && slices.ContainsFunc(reports[first+1:], hasFaults)
 }
 
 // offsetFrom returns how much later than that of another run the recording began.  Reports of releases up
