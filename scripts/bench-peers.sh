@@ -3,7 +3,9 @@
 # Peers that are not on the PATH are installed into .cache/peers.  "make bench-peers" runs it.
 set -eu
 cd "$(dirname "$0")/.."
-usage='usage: bench-peers.sh [grpc] [python] [etcd] [nats] [restate] [locust] [fleet] [-rounds 5] [-duration 3s]
+usage='usage: bench-peers.sh [grpc] [python] [etcd] [nats] [postgres] [slow-disk] [restate] [locust] [fleet]
+                      [-rounds 5] [-duration 3s]
+       bench-peers.sh slow-disk [-sync-delay 2ms]
        bench-peers.sh fleet [-rounds 1] [-duration 10s] [-sizes 10,100] [-systems etcd,pyro-cluster]
                             [-clients N] [-replace 5] [-restart-cpu PERCENT] [-program bin/pyro-cluster]'
 cache=$PWD/.cache/peers
@@ -14,6 +16,7 @@ restate=$cache/restate-$restate_version-$restate_sdk_version
 
 fail() { echo "bench-peers.sh: $*" >&2; exit 1; }
 have() { command -v "$1" >/dev/null 2>&1; }
+with_package() { PYTHONPATH=$PWD/python PCLUSTER_PROGRAM=$PWD/bin/pyro-cluster "$@"; }
 # isolated runs a command in a network namespace with loopback alone.
 isolated() { unshare --map-root-user --net sh -ec 'PATH=$PATH:/usr/sbin:/sbin ip link set lo up; exec "$@"' sh "$@"; }
 
@@ -31,7 +34,7 @@ prepare_python() {
     sed -n 's/^dependencies = //p' pyproject.toml | grep -o '"[^"]*"' |
         xargs "$cache/python/bin/pip" install -q --disable-pip-version-check --upgrade grpcio grpcio-tools
 }
-run_python() { PYTHONPATH=$PWD/python PCLUSTER_PROGRAM=$PWD/bin/pyro-cluster "$cache/python/bin/python" python/bench/peers.py "$@"; }
+run_python() { with_package "$cache/python/bin/python" python/bench/peers.py "$@"; }
 
 install_etcd() {
     PATH=$PATH:$cache/etcd/bin
@@ -56,6 +59,26 @@ run_fleet() { bin/bench-fleet "$@"; }
 prepare_nats() { go build -o bin/bench-topics ./loadtest/bench/topics; }
 run_nats() { bin/bench-topics -systems jetstream,pyro-cluster,pyro-cluster-wal "$@"; }
 
+prepare_postgres() {
+    have "$python" || fail "no $python: run make venv"
+    postgres=$(scripts/postgres.sh)
+}
+run_postgres() { with_package "$python" python/bench/banks.py -postgres "$postgres" "$@"; }
+
+prepare_slow_disk() {
+    [ "$(uname)" = Linux ] || fail "slow-disk needs Linux"
+    go build -o bin/slowsync ./loadtest/bench/slowsync
+    prepare_postgres
+    prepare_etcd
+    prepare_nats
+}
+run_slow_disk() {
+    printf '\nIn the next three tables, each sync takes %s longer.\n' "$sync_delay"
+    with_package bin/slowsync "$sync_delay" "$python" python/bench/banks.py -postgres "$postgres" -only-writes "$@" &&
+        bin/slowsync "$sync_delay" bin/bench-registry -only-writes "$@" &&
+        bin/slowsync "$sync_delay" bin/bench-topics -systems jetstream,pyro-cluster,pyro-cluster-wal -work P1,P64 "$@"
+}
+
 prepare_restate() {
     isolated true || fail "Restate runs only in a network namespace, which needs Linux with unshare, ip and user namespaces"
     have "$python" || fail "no $python: run make venv"
@@ -79,12 +102,16 @@ prepare_locust() {
     sed -n 's/^dependencies = //p' pyproject.toml | grep -o '"[^"]*"' |
         xargs "$cache/locust/bin/pip" install -q --disable-pip-version-check --upgrade locust
 }
-run_locust() { PYTHONPATH=$PWD/python PCLUSTER_PROGRAM=$PWD/bin/pyro-cluster "$cache/locust/bin/python" python/bench/generators.py "$@"; }
+run_locust() { with_package "$cache/locust/bin/python" python/bench/generators.py "$@"; }
 
-peers='' rounds=5 duration=3s fleet_flags=''
+peers='' rounds=5 duration=3s sync_delay=2ms fleet_flags=''
 while [ $# -gt 0 ]; do
     case $1 in
-    grpc | python | etcd | nats | restate | locust | fleet) peers="$peers $1" ;;
+    grpc | python | etcd | nats | postgres | restate | locust | fleet) peers="$peers $1" ;;
+    slow-disk) peers="$peers slow_disk" ;;
+    -sync-delay)
+        [ "${peers##* }" = slow_disk ] || fail "$1 must follow slow-disk; $usage"
+        sync_delay=${2:?$usage}; shift ;;
     -rounds | --rounds) rounds=${2:?$usage} fleet_flags="$fleet_flags $1 $2"; shift ;;
     -duration | --duration) duration=${2:?$usage} fleet_flags="$fleet_flags $1 $2"; shift ;;
     -sizes | -systems | -clients | -replace | -restart-cpu | -program)
@@ -95,7 +122,7 @@ while [ $# -gt 0 ]; do
     esac
     shift
 done
-: "${peers:=grpc python etcd nats restate locust fleet}"
+: "${peers:=grpc python etcd nats postgres slow_disk restate locust fleet}"
 [ -x bin/pyro-cluster ] || fail "no bin/pyro-cluster: run make build"
 
 # Install and compile first, so that nothing else runs during a measurement.

@@ -423,9 +423,9 @@ func TestTablesLeadWithDefaults(t *testing.T) {
 	lines := strings.Split(strings.TrimSpace(out.String()), "\n")[1:] // after the title
 	for i, want := range []string{
 		"rate/s min max pyro-default is",
-		"pyro-default 400 400 400 1.00x",
-		"grpc-go 100 100 100 4.00x",
-		"pyro-cluster 800 800 800 0.50x",
+		"pyro-default 400 400 400 1 (1-1)",
+		"grpc-go 100 100 100 4 (4-4)",
+		"pyro-cluster 800 800 800 0.50 (0.50-0.50)",
 	} {
 		if got := strings.Join(strings.Fields(lines[i]), " "); !strings.HasPrefix(got, want) {
 			t.Errorf("line %d: got %q, want it to begin with %q", i, got, want)
@@ -454,8 +454,8 @@ func TestTables(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, want := range [][]string{
-		{"pyro-cluster", "3,000", "1,000", "1,500,000", "1.00x", "34.6"},
-		{"rawtcp", "6,000", "4,000", "8,000", "0.50x", "0"},
+		{"pyro-cluster", "3,000", "1,000", "1,500,000", "1", "(1-1)", "34.6"},
+		{"rawtcp", "6,000", "4,000", "8,000", "-", "0"}, // A round is missing, so the others cannot be paired.
 		{"netrpc", "failed"},
 		{"pyro-cluster", "failed"},
 		{"rawtcp", "7", "7", "7", "-"},

@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"io"
-	"math"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -92,7 +91,7 @@ func printTable(w io.Writer, s settings, work string, cells []cell) {
 		fmt.Fprint(t, f.head+"\t")
 	}
 	fmt.Fprintln(t)
-	our := measure.Median(valuesOf(cells, work, s.reference(), rate))
+	ours := valuesOf(cells, work, s.reference(), rate)
 	for _, sys := range s.systems {
 		fmt.Fprintf(t, "%s\t", sys.name)
 		rates := valuesOf(cells, work, sys.name, rate)
@@ -100,7 +99,7 @@ func printTable(w io.Writer, s settings, work string, cells []cell) {
 			fmt.Fprintln(t, "failed\t")
 			continue
 		}
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t", measure.Number(measure.Median(rates)), measure.Number(slices.Min(rates)), measure.Number(slices.Max(rates)), ratio(our/measure.Median(rates)))
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t", measure.Number(measure.Median(rates)), measure.Number(slices.Min(rates)), measure.Number(slices.Max(rates)), measure.Ratio(ours, rates))
 		for _, f := range columns {
 			fmt.Fprintf(t, "%s\t", measure.Number(measure.Median(valuesOf(cells, work, sys.name, f.of))))
 		}
@@ -117,12 +116,4 @@ func valuesOf(cells []cell, work, name string, of func(*peer.Result) float64) (v
 		}
 	}
 	return values
-}
-
-// ratio is how many times as fast we are.
-func ratio(x float64) string {
-	if math.IsNaN(x) {
-		return "-" // we were not measured
-	}
-	return fmt.Sprintf("%.2fx", x)
 }

@@ -6,12 +6,12 @@ Both run the same functions, in a closed loop. The server is in Go, so that the 
 import argparse
 import json
 import os
-import statistics
 import subprocess
 import sys
 import tempfile
 from pathlib import Path
 
+from figures import median, print_head, print_row, ratio
 from pyro_cluster.testing import LocalCluster
 
 PROGRAM = os.environ["PCLUSTER_PROGRAM"]
@@ -62,13 +62,12 @@ def locust(directory: Path, duration: str) -> float:
 
 def compare(directory: Path, rounds: int, duration: str) -> None:
     (directory / "locustfile.py").write_text(LOCUSTFILE)
-    print("| tasks per second | pyro-cluster | Locust | ratio |\n|---|--:|--:|--:|")
+    print_head("tasks per second", "pyro-cluster", "Locust", "ratio")
     for name, body in TASKS.items():
         (directory / "script.py").write_text(SCRIPT.format(body=body))
         pairs = [(ours(directory, duration), locust(directory, duration)) for _ in range(rounds)]
-        our_rate, their_rate = (statistics.median(rates) for rates in zip(*pairs, strict=True))
-        ratio = statistics.median(mine / theirs for mine, theirs in pairs)
-        print(f"| {name} | {our_rate:,.0f} | {their_rate:,.0f} | {ratio:.2f} |", flush=True)
+        our_rates, their_rates = zip(*pairs, strict=True)
+        print_row(name, median(our_rates), median(their_rates), ratio(our_rates, their_rates))
 
 
 def main() -> None:

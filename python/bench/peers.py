@@ -12,12 +12,12 @@ import contextlib
 import multiprocessing
 import os
 import platform
-import statistics
 import sys
 import time
 import uuid
 from collections.abc import Awaitable, Callable
 
+from figures import median, print_head, print_row, ratio
 from groups import GROUPS, Site, production_site
 from pyro_cluster._settings._duration import parse_duration
 from pyro_cluster.testing import LocalCluster
@@ -30,6 +30,7 @@ IN_PRODUCTION = "production: add"
 TASKS_IN_PRODUCTION = f"production: add, {TASKS} asyncio tasks"
 WORKLOADS = *WITH_ONE_SERVER, WITH_GROUP, IN_PRODUCTION, TASKS_IN_PRODUCTION
 COLUMNS = "pyro_cluster", "typed", "intercepted", "Pyro5", "grpcio", "Ice"
+RATIOS = ("pyro_cluster", "grpcio"), ("pyro_cluster", "Ice"), ("typed", "Ice"), ("intercepted", "Ice")
 ONLY_IN_PRODUCTION = "intercepted", "grpcio"  # among the groups
 GROUP_SIZE = 3
 LEAST_SHARE = 0.1  # A figure counts only if each server of the group gets this share of the calls.
@@ -135,6 +136,17 @@ def run_round(system: str, plain: Site, production: Site, seconds: float) -> dic
     return figures
 
 
+def print_table(rounds: list[dict[str, dict[str, float]]]) -> None:
+    systems = list(rounds[0])
+    pairs = [(ours, peer) for ours, peer in RATIOS if ours in systems and peer in systems]
+    title = f"calls per second, Python {platform.python_version()}"
+    print_head(title, *systems, *(f"{ours} / {peer}" for ours, peer in pairs))
+    for workload in WORKLOADS:
+        rates = {system: [each[system][workload] for each in rounds] for system in systems}
+        ratios = [ratio(rates[ours], rates[peer]) for ours, peer in pairs]
+        print_row(workload, *map(median, rates.values()), *ratios)
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("-systems", nargs="+", choices=COLUMNS, default=COLUMNS)
@@ -150,11 +162,7 @@ def main() -> None:
             {system: run_round(system, Site(nodes.address), production, options.duration) for system in options.systems}
             for _ in range(options.rounds)
         ]
-    print(f"| calls per second, Python {platform.python_version()} |", " | ".join(options.systems), "|")
-    print("|---|" + "--:|" * len(options.systems))
-    for workload in WORKLOADS:
-        medians = (statistics.median(each[system][workload] for each in rounds) for system in options.systems)
-        print(f"| {workload} |", " | ".join(f"{median:,.0f}" if median else "" for median in medians), "|")
+    print_table(rounds)
 
 
 if __name__ == "__main__":

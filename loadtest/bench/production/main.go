@@ -2,7 +2,7 @@
 // spreads its calls over three server processes, with mTLS.  The servers of pyro-cluster are also
 // members of a group, enforce an ACL, check their health and keep Prometheus metrics.
 //
-//	scripts/bench-peers.sh grpc [-rounds 3] [-duration 1s]
+//	scripts/bench-peers.sh grpc [-rounds 5] [-duration 3s]
 package main
 
 import (

@@ -2,7 +2,7 @@
 // the pause of writes when the leader crashes or hangs.  Each system has three nodes on this
 // machine, its default settings and its own Go client.
 //
-//	scripts/bench-peers.sh etcd [-rounds 3] [-duration 1s]
+//	scripts/bench-peers.sh etcd [-rounds 5] [-duration 3s]
 package main
 
 import (
@@ -42,12 +42,18 @@ type client interface {
 
 const value = "PYRO:obj_0123456789abcdef0123456789abcdef@127.0.0.1:7000"
 
+type settings struct {
+	measure.Settings
+	onlyWrites bool
+}
+
 func main() { measure.Main(run) }
 
 func run(ctx context.Context, args []string) error {
-	var s measure.Settings
+	var s settings
 	fs := flag.NewFlagSet("registry", flag.ContinueOnError)
 	program := fs.String("etcd", "etcd", "`path` of etcd")
+	fs.BoolVar(&s.onlyWrites, "only-writes", false, "leave out the lookups and the faults")
 	if err := s.Parse(fs, args); err != nil {
 		return err
 	}
@@ -71,11 +77,14 @@ func run(ctx context.Context, args []string) error {
 			}
 		}
 	}
+	if s.onlyWrites {
+		return rates.Print(os.Stdout)
+	}
 	return errors.Join(rates.Print(os.Stdout), gaps.Print(os.Stdout))
 }
 
 // round runs all workloads and then all faults on a new cluster.
-func round(ctx context.Context, s measure.Settings, name string, c cluster, rates, gaps *measure.Table) error {
+func round(ctx context.Context, s settings, name string, c cluster, rates, gaps *measure.Table) error {
 	dir, err := spawn.TempDir("registry")
 	if err != nil {
 		return err
@@ -88,11 +97,17 @@ func round(ctx context.Context, s measure.Settings, name string, c cluster, rate
 		return err
 	}
 	for _, w := range workloads {
+		if s.onlyWrites && w.kind != registrations {
+			continue
+		}
 		rate, err := w.rate(ctx, c, s.Duration)
 		if err != nil {
 			return fmt.Errorf("%v: %w", w, err)
 		}
 		rates.Add(w.String(), name, rate)
+	}
+	if s.onlyWrites {
+		return nil
 	}
 	for _, f := range faults {
 		gap, err := failover(ctx, c, f.signal)

@@ -3,7 +3,7 @@
 // it.
 //
 //	go build -o bin/pyro-cluster ./cmd/pyro-cluster
-//	go run ./loadtest/bench/topics [-rounds 3] [-duration 1s] [-work P1,P64] [-systems jetstream]
+//	go run ./loadtest/bench/topics [-rounds 5] [-duration 3s] [-work P1,P64] [-systems jetstream]
 //
 // The workloads:
 //

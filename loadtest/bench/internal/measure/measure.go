@@ -36,8 +36,8 @@ type Settings struct {
 
 // Parse adds the common flags to fs, and parses args.  Rounds and Duration are the defaults, if they are set.
 func (s *Settings) Parse(fs *flag.FlagSet, args []string) error {
-	fs.IntVar(&s.Rounds, "rounds", cmp.Or(s.Rounds, 3), "how often each system runs each workload, in turn with the others")
-	fs.DurationVar(&s.Duration, "duration", cmp.Or(s.Duration, time.Second), "time measured")
+	fs.IntVar(&s.Rounds, "rounds", cmp.Or(s.Rounds, 5), "how often each system runs each workload, in turn with the others")
+	fs.DurationVar(&s.Duration, "duration", cmp.Or(s.Duration, 3*time.Second), "time measured")
 	fs.StringVar(&s.Program, "program", filepath.Join("bin", "pyro-cluster"), "`path` of pyro-cluster")
 	switch err := fs.Parse(args); {
 	case err != nil:

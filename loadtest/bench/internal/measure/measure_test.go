@@ -33,13 +33,13 @@ func TestTable(t *testing.T) {
 	table := Table{Title: "Title", Peer: "peer", Progress: io.Discard}
 	for _, v := range []float64{900, 100, 400} {
 		table.Add("writes", "peer", v)
-		table.Add("writes", "ours", 2.5*v)
+		table.Add("writes", "ours", v+600)
 	}
 	table.Add("reads", "ours", 7)
 	const want = `
 Title
 median (min-max)  peer           ours               × peer
-writes            400 (100-900)  1,000 (250-2,250)  2.50
+writes            400 (100-900)  1,000 (700-1,500)  2.50 (1.67-7)
 reads             -              7 (7-7)            -
 `
 	var got strings.Builder

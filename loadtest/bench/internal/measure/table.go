@@ -38,7 +38,7 @@ func (t *Table) Add(row, system string, value float64) {
 	fmt.Fprintf(t.Progress, "%s: %s: %s\n", system, row, Number(value))
 }
 
-// Print writes each cell's median, its range, and its ratio to the peer's median.
+// Print writes each cell's median, its range, and its [Ratio] to the peer.
 func (t *Table) Print(out io.Writer) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintf(w, "\n%s\nmedian (min-max)", t.Title)
@@ -50,23 +50,37 @@ func (t *Table) Print(out io.Writer) error {
 	}
 	for _, row := range t.rows {
 		fmt.Fprint(w, "\n", row)
-		peer := Median(t.results[cell{row, t.Peer}])
 		for _, system := range t.systems {
-			figure, ratio := "-", "-"
-			if values := t.results[cell{row, system}]; len(values) > 0 {
-				figure = fmt.Sprintf("%s (%s-%s)", Number(Median(values)), Number(slices.Min(values)), Number(slices.Max(values)))
-				if peer > 0 {
-					ratio = Number(Median(values) / peer)
-				}
-			}
-			fmt.Fprint(w, "\t", figure)
+			values := t.results[cell{row, system}]
+			fmt.Fprint(w, "\t", summary(values))
 			if system != t.Peer {
-				fmt.Fprint(w, "\t", ratio)
+				fmt.Fprint(w, "\t", Ratio(values, t.results[cell{row, t.Peer}]))
 			}
 		}
 	}
 	fmt.Fprintln(w)
 	return w.Flush()
+}
+
+// Ratio divides the results of two systems round by round, since the machine's speed changes less
+// within a round.  It returns the median and the range, or "-" if one of them lacks a round.
+func Ratio(ours, theirs []float64) string {
+	if len(ours) != len(theirs) || slices.Contains(theirs, 0) {
+		return "-"
+	}
+	ratios := make([]float64, len(ours))
+	for round := range ratios {
+		ratios[round] = ours[round] / theirs[round]
+	}
+	return summary(ratios)
+}
+
+// summary returns the median and the range, or "-" if there are no values.
+func summary(values []float64) string {
+	if len(values) == 0 {
+		return "-"
+	}
+	return fmt.Sprintf("%s (%s-%s)", Number(Median(values)), Number(slices.Min(values)), Number(slices.Max(values)))
 }
 
 // Median returns the median, or NaN if there are no values.
