@@ -206,7 +206,7 @@ test-python-states:
 test-general-way: test-slow-path # the deprecated name of release 0.6
 test-slow-path: build venv ## the tests of Python's proxies and its simulation again, without the fast paths
 	scripts/in-memory.sh $(PYTEST) -m '$(PLAIN)' python/tests/client python/tests/simulation \
-	  --slow-path --ignore python/tests/client/test_fast_path.py
+	  --slow-path --ignore python/tests/client/test_fast_path.py --ignore python/tests/client/test_replicated_paths.py
 
 .PHONY: test-simulation
 test-simulation: ## whole clusters in simulated time: random faults from fixed seeds, outages and handovers
@@ -350,9 +350,9 @@ chaos-modules:
 	@go list -deps -test ./internal/e2e/chaos ./internal/testutil/powercut >/dev/null
 
 .PHONY: test-power
-test-power: cc chaos-modules ## machines whose network and power fail, or whose disk is full, Linux with iproute2 and FUSE
+test-power: cc chaos-modules ## machines whose network and power fail, or whose disk is full or hangs, Linux with iproute2 and FUSE
 	$(RACE) $(NAMESPACE) --net go test $(RACEFLAGS) -run TestRandomFaults ./internal/e2e/chaos -chaos.machines
-	$(NAMESPACE) --net go test -count=1 -timeout 20m -run 'TestPowerCut|TestFullDisk' ./internal/e2e/chaos -chaos.machines
+	$(NAMESPACE) --net go test -count=1 -timeout 20m -run 'TestPowerCut|TestFullDisk|TestLeadersDisk' ./internal/e2e/chaos -chaos.machines
 
 .PHONY: test-suites
 test-suites: venv ## the test suites of Pyro5 and Pyro4 against a node, a Go server and pc.Server
@@ -431,11 +431,11 @@ bench-rpc:
 	bin/bench $(BENCHRPC)
 
 .PHONY: bench-models
-bench-models: build venv ## the CPU time of models and unions in typed calls, against pydantic's own JSON and release 0.4
+bench-models: build venv ## the CPU time of models in typed calls, against pydantic's own JSON
 	PCLUSTER_PROGRAM=$$PWD/bin/pyro-cluster .venv/bin/python python/bench/models.py
 
 .PHONY: bench-peers
-bench-peers: build venv ## the tables of docs/performance.md, beside grpc-go, grpcio, Ice, etcd, NATS and Restate, which it installs (PEERS=-h)
+bench-peers: build venv ## the tables of docs/performance.md, beside grpc-go, grpcio, Ice, etcd, NATS, PostgreSQL and Restate, which it installs (PEERS=-h)
 	scripts/bench-peers.sh $(PEERS)
 
 ##@ Generated files

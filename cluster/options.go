@@ -38,10 +38,9 @@ type LogStore string
 
 // The log stores.
 const (
-	// LogStoreBoltDB commits every entry to hashicorp/raft-boltdb before raft goes on.
+	// LogStoreBoltDB commits every entry to hashicorp/raft-boltdb, which syncs the disk twice in a row.
 	LogStoreBoltDB LogStore = "boltdb"
-	// LogStoreWAL appends entries to a write-ahead log in front of raft-boltdb, and lets the leader
-	// write them while it replicates them.  A write then waits for one disk sync in place of four.
+	// LogStoreWAL appends entries to a write-ahead log in front of raft-boltdb, and syncs the disk once.
 	LogStoreWAL LogStore = "wal"
 )
 

@@ -14,15 +14,19 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-// With the write-ahead log a leader sends an entry while its own disk writes it, and commits it only
+// A leader sends an entry while its own disk writes it, and commits it only
 // after that.  A leader without other voters has nobody to send it to.
 func TestCommitWaitsForLeadersDisk(t *testing.T) {
 	t.Parallel()
+	eachStore(t, testCommitWaitsForLeadersDisk)
+}
+
+func testCommitWaitsForLeadersDisk(t *testing.T) {
 	for _, size := range []int{1, 3} {
 		t.Run(fmt.Sprint(size, " nodes"), func(t *testing.T) {
 			t.Parallel()
 			simulate(t, func(t *testing.T) {
-				nodes, hang := newStuckCluster(t, size, patient, withWAL)
+				nodes, hang := newStuckCluster(t, size, patient)
 				leader := leaderOf(t, nodes...)
 				register(t, leader, "before")
 				entry := leader.raft.LastIndex() + 1

@@ -98,10 +98,10 @@
 //
 // # Performance
 //
-//  28. Overlapped writes, with the write-ahead log only.  Raft's contract is that StoreLogs returns
+//  28. Overlapped writes.  Raft's contract is that StoreLogs returns
 //     when the entries are durable.  On a leader with other voters it returns earlier, and the
 //     transport withholds every acknowledgement until the write has ended (thesis, section 10.2.1;
-//     wal.Overlap has the argument).  TestCommitWaitsForLeadersDisk, TestFormerLeaderAnswersFromDisk.
+//     storage.Overlap has the argument).  TestCommitWaitsForLeadersDisk, TestFormerLeaderAnswersFromDisk.
 //  29. Commit notification.  Raft sends a new commit index with the next entry, or after its
 //     CommitTimeout.  sendCommit sends the same request after 2 ms.  TestFollowerIsToldOfCommit.
 //  30. Idle pipelines.  Raft sends an empty request every CommitTimeout.  After [IdleAfter] we send

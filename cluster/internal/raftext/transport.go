@@ -50,7 +50,7 @@ type Config struct {
 	Durable func(id string, index uint64)
 }
 
-// Writes are the log writes that the node's store has not finished yet; see wal.Overlap.
+// Writes are the log writes that the node's store has not finished yet; see storage.Overlap.
 type Writes interface {
 	// Await returns nil when the entries up to index are durable, unless giveUp is closed first.
 	Await(index uint64, giveUp <-chan struct{}) error

@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/wal"
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 )
 
@@ -114,7 +114,7 @@ func TestReplicationRetriesWithoutBackoff(t *testing.T) {
 					},
 					Leads:   func(raft.ServerID) bool { test.leads--; return test.leads >= 0 },
 					Durable: func(string, uint64) {},
-					Writes:  new(wal.Overlap),
+					Writes:  new(storage.Overlap),
 				},
 				wait: func() bool { test.running--; return test.running >= 0 },
 			}
@@ -134,7 +134,7 @@ func TestRemovedNodeGetsNoHeartbeat(t *testing.T) {
 	t.Parallel()
 	layer := &downStream{Listener: silentStream{make(chan struct{})}, up: 100}
 	transport := New(t.Context(), Config{
-		Stream: layer, Stable: raft.NewInmemStore(), Writes: new(wal.Overlap),
+		Stream: layer, Stable: raft.NewInmemStore(), Writes: new(storage.Overlap),
 		CurrentAddress:    func(_ raft.ServerID, a raft.ServerAddress) raft.ServerAddress { return a },
 		ConfiguredAddress: func(raft.ServerID) string { return "" },
 		Leads:             func(raft.ServerID) bool { return false },
@@ -181,7 +181,7 @@ func TestCandidateGrantsNoPreVote(t *testing.T) {
 func TestFormerLeaderAnswersFromDisk(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		writes := new(wal.Overlap)
+		writes := new(storage.Overlap)
 		transport := &Transport{rpcs: make(chan raft.RPC), c: Config{Writes: writes, Snapshot: func() (index, term uint64) { return 0, 0 }}}
 		disk := make(chan error)
 		entries := []*raft.Log{{Index: 1}}

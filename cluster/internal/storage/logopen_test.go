@@ -82,13 +82,12 @@ func crashImage(t *testing.T, path string) string {
 	return image
 }
 
-// When StoreLogs returns, raft-boltdb itself has the entries, also on a leader.
+// When StoreLogs returns, raft-boltdb itself has the entries.
 func TestNewLogIsBoltDB(t *testing.T) {
 	t.Parallel()
 	path := t.TempDir()
 	d := mustOpen(t, path, "")
 	defer d.Close()
-	d.Log.Overlaps = func() bool { t.Error("asked whether to write in the background"); return true }
 	appendEntries(t, d, 5, 100)
 	image := filepath.Join(crashImage(t, path), LogFile)
 	bolt, err := raftboltdb.New(raftboltdb.Options{Path: image, BoltOptions: &bbolt.Options{ReadOnly: true}})

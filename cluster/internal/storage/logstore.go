@@ -31,10 +31,9 @@ type Log struct {
 	// sets it.
 	Configuration raft.Configuration
 
-	// Overlaps reports whether entries may be written in the background now; nil means never.  Only
-	// the write-ahead log asks it.
+	// Overlaps reports whether entries may be written in the background now; nil means never.
 	Overlaps   func() bool
-	Background wal.Overlap
+	Background Overlap
 	// Stored, if not nil, is called with the last index whenever StoreLogs returns.
 	Stored func(index uint64)
 
@@ -119,14 +118,13 @@ func (s *Log) GetLog(index uint64, l *raft.Log) error {
 
 func (s *Log) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l}) }
 
-// StoreLogs returns when the entries are durable.  Only with the write-ahead log may it return
-// earlier on a leader, see [wal.Overlap].  Even then it waits for a configuration entry, which may
-// leave the leader as the only voter.
+// StoreLogs returns when the entries are durable.  On a leader it may return earlier, see [Overlap].
+// Even there it waits for a configuration entry, which may leave the leader as the only voter.
 func (s *Log) StoreLogs(logs []*raft.Log) error {
 	if len(logs) > 0 && s.Stored != nil {
 		defer s.Stored(logs[len(logs)-1].Index)
 	}
-	mayOverlap := s.Kind == WAL && len(logs) > 0 && logs[0].Type != raft.LogConfiguration
+	mayOverlap := len(logs) > 0 && logs[0].Type != raft.LogConfiguration
 	if mayOverlap && s.Overlaps != nil && s.Overlaps() {
 		return s.Background.Begin(logs, s.write)
 	}

@@ -6,8 +6,6 @@
 // all files are full, and the file is reused.  Otherwise the oldest entries move to the backing
 // store in the background.  All of them move at Close.  On disk and in error messages the log is
 // called the journal.
-//
-// [Overlap] lets a leader write entries while it replicates them.
 package wal
 
 import (

@@ -94,6 +94,7 @@ func runSchedule(t *testing.T, seed uint64, dir string) {
 			return
 		}
 	}
+	w.checkLeadersDisk(pick(d, hungDisk, fullDisk))
 	w.must("after all faults", w.clients.AwaitProgress(recoveryTimeout))
 	w.log.Info("final checks")
 	w.clients.Check()

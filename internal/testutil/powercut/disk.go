@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 )
 
@@ -17,11 +18,14 @@ import (
 // made, changed or removed is only certain after an fsync of its directory.
 type disk struct {
 	root *inode
+	dead chan struct{} // closed when a power cut has ended the processes
+
+	hangs, isFull atomic.Bool
 
 	mu      sync.Mutex // guards what follows, and all inodes
 	last    uint64     // number of the newest inode
 	changes []change   // unsynced directory changes, in order
-	off     chan struct{}
+	isOff   bool
 }
 
 // inode is a file or a directory.  What is synced is as it was at the last fsync.
@@ -53,7 +57,7 @@ type link struct {
 }
 
 func newDisk() *disk {
-	d := &disk{}
+	d := &disk{dead: make(chan struct{})}
 	d.root = d.create(syscall.S_IFDIR | 0o755)
 	return d
 }
@@ -71,13 +75,26 @@ func (d *disk) create(mode uint32) *inode {
 // nobody gets an answer from a machine without power.
 func (d *disk) use(f func() syscall.Errno) syscall.Errno {
 	d.mu.Lock()
-	if off := d.off; off != nil {
+	if d.isOff {
 		d.mu.Unlock()
-		<-off
+		<-d.dead
 		return syscall.EIO
 	}
 	defer d.mu.Unlock()
 	return f()
+}
+
+// inject begins a fault that lasts until the power is cut, and reports whether there is one of that name.
+func (d *disk) inject(fault string) bool {
+	switch fault {
+	case "hang":
+		d.hangs.Store(true)
+	case "fill":
+		d.isFull.Store(true)
+	default:
+		return false
+	}
+	return true
 }
 
 // change changes directories.
@@ -159,11 +176,11 @@ func resize(b []byte, size int64) []byte {
 // processes that use the disk.
 func (d *disk) cut(random *rand.Rand, kill func()) (left *disk, lost string) {
 	d.mu.Lock()
-	d.off = make(chan struct{})
+	d.isOff = true
 	left, lost = d.survivor(random)
 	d.mu.Unlock()
 	kill()
-	close(d.off)
+	close(d.dead)
 	return left, lost
 }
 
@@ -200,7 +217,7 @@ func (d *disk) survivor(random *rand.Rand) (left *disk, lost string) {
 			}
 		}
 	}
-	left = &disk{last: d.last}
+	left = &disk{last: d.last, dead: make(chan struct{})}
 	files, writes := 0, 0
 	copies := map[*inode]*inode{} // a file may have several names
 	var keep func(*inode) *inode

@@ -7,6 +7,9 @@
 // synced, or a random part of that.  Then it prints "mounted" again, and what remains is in DIR.
 // It ends with its standard input.
 //
+// After the line "hang" no sync returns, and after "fill" each write fails for lack of space, until
+// the next cut.  It answers both with "injected".
+//
 // It needs Linux, /dev/fuse, and a namespace in which it is root: `unshare --map-root-user
 // --mount`.
 package main
@@ -40,6 +43,10 @@ func run(path string) error {
 		}
 		fmt.Println("mounted", lost)
 		more := commands.Scan()
+		for more && d.inject(commands.Text()) {
+			fmt.Println("injected")
+			more = commands.Scan()
+		}
 		if more {
 			seed, processes, err := parse(commands.Text())
 			if err != nil {
@@ -63,7 +70,7 @@ func run(path string) error {
 func parse(line string) (seed uint64, processes []int, err error) {
 	fields := strings.Fields(line)
 	if len(fields) < 2 || fields[0] != "cut" {
-		return 0, nil, fmt.Errorf("got %q, want: cut SEED PID…", line)
+		return 0, nil, fmt.Errorf("got %q, want: hang, fill, or cut SEED PID…", line)
 	}
 	if _, err := fmt.Sscan(fields[1], &seed); err != nil {
 		return 0, nil, fmt.Errorf("%q: %w", line, err)

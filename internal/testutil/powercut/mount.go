@@ -91,6 +91,9 @@ func (n *node) Read(_ context.Context, _ fs.FileHandle, dest []byte, at int64) (
 }
 
 func (n *node) Write(_ context.Context, _ fs.FileHandle, data []byte, at int64) (uint32, syscall.Errno) {
+	if n.disk.isFull.Load() {
+		return 0, syscall.ENOSPC
+	}
 	return uint32(len(data)), n.disk.use(func() syscall.Errno {
 		n.i.write(write{at, append([]byte{}, data...)})
 		return 0
@@ -98,6 +101,9 @@ func (n *node) Write(_ context.Context, _ fs.FileHandle, data []byte, at int64) 
 }
 
 func (n *node) Fsync(context.Context, fs.FileHandle, uint32) syscall.Errno {
+	if n.disk.hangs.Load() {
+		<-n.disk.dead
+	}
 	return n.disk.use(func() syscall.Errno {
 		if n.i.names != nil {
 			n.disk.syncDir(n.i)
