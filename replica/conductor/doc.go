@@ -12,9 +12,9 @@
 //
 // One member, the primary, runs each call (primary-backup replication).  The client's node forwards
 // the call to the leader, with an idempotency key.  The leader sends the queued calls, and a
-// request for the state, to the primary in one write.  It commits the replies and the state in one
-// record, and only then answers.  The next batch runs meanwhile.  Committed calls are never
-// replayed.
+// request for the state, to the primary as one batch.  It commits the replies and the state in one
+// record, and only then answers.  The next batch runs meanwhile, and takes further calls until that
+// commit has ended.  Committed calls are never replayed.
 //
 //   - Reads run on the primary, in order. Their replies wait for the commit of all earlier calls,
 //     and for a check of the leader's lease. A batch of reads has a commit only if the member has

@@ -22,7 +22,8 @@ import (
 // The package comment has the protocol.  Its parts are in files of their own:
 //
 //	primary_queue.go    the calls that wait, and their idempotency keys
-//	primary_batch.go    running a batch on the primary, and what follows from its outcome
+//	primary_batch.go    the sequence of batches, and what follows from the outcome of each
+//	primary_run.go      the requests and replies of one batch
 //	primary_health.go   telling a slow primary from a hung one
 //	primary_pace.go     how long a batch may be
 //	primary_member.go   connections, resyncs, and the choice of the primary

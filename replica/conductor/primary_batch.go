@@ -3,7 +3,6 @@ package conductor
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -32,9 +31,16 @@ var (
 
 // batch is a sequence of calls that share one read of the state and one commit.
 type batch struct {
-	calls   []*queuedCall
-	link    *memberLink
-	skipped *pipeline.Request // the request that the operator has skipped; guarded by primary.mu
+	// primary.mu guards these four while the batch is [primary].running, since it may grow then.
+	calls  []*queuedCall
+	bytes  int
+	work   time.Duration // the estimated service time of the calls
+	isFull bool
+
+	link *memberLink
+	// previous is the commit that was in flight when the batch began.  It may have ended, or be nil.
+	previous *pendingCommit
+	skipped  *pipeline.Request // the request that the operator has skipped; guarded by primary.mu
 	// afterReads is set if reads have run since the state was last saved.  One of them may have changed it.
 	afterReads bool
 	// needsCommit is set if the state is committed even if all calls are reads.
@@ -47,8 +53,18 @@ type outcome struct {
 	change  change            // nil if the batch needs no commit, or err is set
 	events  []publication     // committed with the change
 	err     error             // an errUnsavable, or why the member is lost
-	took    time.Duration
-	times   []time.Duration // service times of the replies
+	times   []time.Duration   // service times of the replies
+	saving  time.Duration     // service time of the request for the state
+}
+
+// took returns for how long the primary has worked on the batch.
+func (o *outcome) took() time.Duration { return sum(o.times) + o.saving }
+
+func sum(times []time.Duration) (total time.Duration) {
+	for _, d := range times {
+		total += d
+	}
+	return total
 }
 
 // pendingCommit is a commit of a batch that is in flight.
@@ -66,6 +82,19 @@ func (c *pendingCommit) wait() bool {
 	return c.ok
 }
 
+// hasEnded reports whether wait would return at once.
+func (c *pendingCommit) hasEnded() bool {
+	if c == nil {
+		return true
+	}
+	select {
+	case <-c.done:
+		return true
+	default:
+		return false
+	}
+}
+
 // runBatches runs calls on m for as long as its state equals the committed state plus the commit in
 // flight.  Each batch runs while the previous one is committed.  No commit is in flight when
 // runBatches returns.
@@ -77,6 +106,7 @@ func (p *primary) runBatches(m *primaryMember) {
 			previous.wait()
 			return
 		}
+		b.previous = previous
 		o := p.execute(m, b)
 		b.afterReads = afterReads
 		afterReads = o.change == nil
@@ -87,7 +117,7 @@ func (p *primary) runBatches(m *primaryMember) {
 		case o.err != nil:
 			p.abort(m, b, &o)
 			return
-		case p.mayHaveOverlapped(m, o.took):
+		case p.mayHaveOverlapped(m, o.took()):
 			p.requeue(b.calls)
 			return
 		}
@@ -106,28 +136,31 @@ func (p *primary) runBatches(m *primaryMember) {
 
 // measure records the durations of a committed batch.
 func (p *primary) measure(o *outcome, commit time.Duration) {
-	var tail time.Duration
-	for _, d := range o.times[1:] {
-		tail += d
-	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.pace.tail.add(tail)
+	p.pace.tail.add(sum(o.times[1:]))
 	if o.change != nil {
-		p.pace.overhead.add(o.took - o.times[0] - tail + commit)
+		p.pace.saving.add(o.saving)
+		p.pace.commit.add(commit)
 	}
+}
+
+// mustStepDownLocked reports whether the primary m may get no more calls.
+func (p *primary) mustStepDownLocked(m *primaryMember) bool {
+	return p.isHaltedLocked() || p.outdated || m.leaving || !m.inSync || m.link.hasEnded()
 }
 
 // nextBatch waits for calls.  It returns nil when m has to step down.
 func (p *primary) nextBatch(m *primaryMember) *batch {
+	b := new(batch)
 	for {
 		p.mu.Lock()
-		if p.isHaltedLocked() || p.outdated || m.leaving || !m.inSync || m.link.hasEnded() {
+		if p.mustStepDownLocked(m) {
 			p.mu.Unlock()
 			return nil
 		}
-		if calls := p.takeLocked(); len(calls) > 0 {
-			b := &batch{calls: calls, link: m.link, needsCommit: m.needsCommit}
+		if added := p.fillLocked(b); len(added) > 0 {
+			b.link, b.needsCommit = m.link, m.needsCommit
 			m.needsCommit = false // If the batch fails, a resync sets it again.
 			p.running = b
 			p.mu.Unlock()
@@ -145,6 +178,7 @@ func (p *primary) nextBatch(m *primaryMember) *batch {
 // execute runs a batch on the primary.  It returns early if the primary hangs; the member's
 // goroutine keeps waiting, and so learns when the calls have ended.
 func (p *primary) execute(m *primaryMember, b *batch) (o outcome) {
+	failures := b.calls[0].failures // A call that has failed before is alone in its batch.
 	result := make(chan outcome, 1)
 	task := func() error {
 		o := p.runOn(m, b)
@@ -156,7 +190,7 @@ func (p *primary) execute(m *primaryMember, b *batch) (o outcome) {
 	}
 	select {
 	case b.link.tasks <- task:
-		o = p.watch(m, b, result)
+		o = p.watch(m, b.link, failures, result)
 	case <-b.link.ended:
 		o.err = errOutdated // nothing was sent
 	}
@@ -170,116 +204,6 @@ func (p *primary) execute(m *primaryMember, b *batch) (o outcome) {
 		o.err = errSkipped
 	}
 	return o
-}
-
-// runOn sends the calls and the request for the state in one write, and reads the replies.
-func (p *primary) runOn(m *primaryMember, b *batch) (o outcome) {
-	l, calls := b.link.memberConn, b.calls
-	began := time.Now()
-	type timed struct {
-		reply *pipeline.Reply
-		took  time.Duration
-	}
-	replies := make(chan timed, len(calls)+1) // buffered: the receiving goroutine must not block
-	keep := func(r *pipeline.Reply, took time.Duration) { replies <- timed{r, took} }
-	hasChanges := b.needsCommit || slices.ContainsFunc(calls, func(c *queuedCall) bool { return !c.read })
-	jobs := make([]job, 0, len(calls)+2)
-	if hasChanges {
-		begin, err := p.beginRequest(m)
-		if err != nil {
-			return outcome{err: err}
-		}
-		if begin != nil { // the reply is ignored: after a failure the server requests its grants again
-			jobs = append(jobs, job{request: begin, done: func(*pipeline.Reply, time.Duration) {}})
-		}
-	}
-	for _, c := range calls {
-		jobs = append(jobs, job{request: c.request, forClient: true, done: keep})
-	}
-	var deltaID uint64
-	if hasChanges {
-		var get *pipeline.Request
-		var err error
-		if get, deltaID, err = p.stateRequest(); err != nil {
-			return outcome{err: err}
-		}
-		jobs = append(jobs, job{request: get, done: keep})
-	}
-	o.err = l.finish(jobs)
-	o.took = time.Since(began)
-	for range len(replies) {
-		r := <-replies
-		o.replies, o.times = append(o.replies, r.reply), append(o.times, r.took)
-	}
-	switch n := len(o.replies); {
-	case n > len(calls):
-		state := o.replies[n-1]
-		o.replies, o.times = o.replies[:n-1], o.times[:n-1]
-		o.change, o.events, o.err = p.effectsIn(m, state, deltaID, l)
-	case n > 0 && m.kind().closesAfter(o.replies[n-1]):
-		o.err = errClosedByCall
-	}
-	for _, r := range o.replies {
-		if r.IsStream() && o.err == nil { // clients get no item streams, so release it
-			if request, err := r.CloseStream(); err == nil {
-				l.call(request) // the next batch notices a broken connection
-			}
-		}
-	}
-	return o
-}
-
-// stateRequest returns the request that ends a batch, and the ID for its delta.  The ID is 0 if the
-// request asks for a whole state.
-func (p *primary) stateRequest() (get *pipeline.Request, deltaID uint64, err error) {
-	if !p.definition.hasPackageMethods() || p.cluster.LocalView().Format() < chainFormat {
-		get, err = pipeline.NewRequest(p.definition.Get)
-		return get, 0, err
-	}
-	p.mu.Lock()
-	c := p.history.chain()
-	p.mu.Unlock()
-	deltaID = rand.Uint64() | 1
-	get, err = deltaRequest(deltaID, c)
-	return get, deltaID, err
-}
-
-// effectsIn returns the change and the events in the reply to a stateRequest, and takes the member's notes.
-func (p *primary) effectsIn(m *primaryMember, reply *pipeline.Reply, deltaID uint64, l *memberConn) (c change, events []publication, err error) {
-	var report *batchReport
-	if deltaID != 0 {
-		if report, reply, err = p.reportIn(m, reply); err != nil {
-			return nil, nil, err
-		}
-	}
-	if report != nil {
-		events = report.events
-		p.mu.Lock()
-		m.notes = report.notes
-		p.mu.Unlock()
-	}
-	c, err = p.changeIn(reply, deltaID, l)
-	return c, events, err
-}
-
-// changeIn checks the state in the reply to a stateRequest.
-func (p *primary) changeIn(reply *pipeline.Reply, deltaID uint64, l *memberConn) (change, error) {
-	if err := reply.Err(); errors.Is(err, python.ConnectionClosedError) { // the server is shutting down
-		return nil, err
-	}
-	if deltaID != 0 {
-		d, err := deltaIn(reply, deltaID)
-		if err != nil {
-			return nil, err
-		}
-		if d != nil {
-			return d, nil
-		}
-	}
-	if err := checkState(reply, p.definition.Get, l.call); err != nil {
-		return nil, err
-	}
-	return plainState(reply.Message), nil
 }
 
 // commitBatch commits a batch and answers its calls.  If it reports false, the calls have failed or

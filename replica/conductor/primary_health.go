@@ -10,14 +10,14 @@ import (
 )
 
 // watch waits for the outcome of a batch.  It tells a slow call from a hung primary by a health
-// check: a live server accepts another connection.
-func (p *primary) watch(m *primaryMember, b *batch, result <-chan outcome) outcome {
+// check: a live server accepts another connection.  failures counts the earlier attempts of the batch.
+func (p *primary) watch(m *primaryMember, link *memberLink, failures int, result <-chan outcome) outcome {
 	timer := time.NewTimer(probeAfter)
 	defer timer.Stop()
 	ctx, cancel := context.WithCancel(m.ctx)
 	defer cancel()
 	limit := p.opts.PrimaryTimeout
-	if b.calls[0].failures == maxAttempts-1 {
+	if failures == maxAttempts-1 {
 		limit = max(limit, lastAttemptTimeout)
 	}
 	checked := make(chan health, 1)
@@ -29,10 +29,10 @@ func (p *primary) watch(m *primaryMember, b *batch, result <-chan outcome) outco
 			p.wg.Go(func() { checked <- p.checkHealth(ctx, m) })
 		case h := <-checked:
 			timer.Reset(probeAfter)
-			_, age := b.link.running()
+			_, age := link.running()
 			if h == responsive || age < probeAfter {
 				heard = time.Now()
-			} else if (min(time.Since(heard), age+probeAfter) >= limit || (h == unreachable && b.calls[0].failures == 0)) && p.evictHung(m) {
+			} else if (min(time.Since(heard), age+probeAfter) >= limit || (h == unreachable && failures == 0)) && p.evictHung(m) {
 				return outcome{err: errHung}
 			}
 		}

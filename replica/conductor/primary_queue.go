@@ -11,7 +11,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/wait/admission"
 )
 
-// A batch is bounded, so that it goes to the primary in one write and its first call does not wait
+// A batch is bounded, so that it can go to the primary in one write and its first call does not wait
 // for too many others.
 const (
 	maxBatchCalls = maxInflight / 2
@@ -208,16 +208,18 @@ func (p *primary) abandonLocked(c *queuedCall) {
 	p.finishLocked(c, nil, context.Canceled)
 }
 
-// takeLocked removes the calls of the next batch from the queue.  On the way it finishes calls that
-// must not run, such as duplicates and calls that would miss their deadline.
-func (p *primary) takeLocked() (calls []*queuedCall) {
-	var taken, size int
-	var work time.Duration
+// fillLocked moves calls from the queue to a batch until that is full, and returns them.  On the way it
+// finishes calls that must not run, such as duplicates and calls that would miss their deadline.
+func (p *primary) fillLocked(b *batch) (added []*queuedCall) {
+	before, taken := len(b.calls), 0
 	limit, unbatched := p.pace.batchTime(p.current.syncTook), p.pace.isUnbatched()
 	for _, c := range p.queue {
 		cost := c.ticket.Cost(limit)
-		isFull := len(calls) == maxBatchCalls || size > maxBatchBytes || work+cost >= limit
-		if len(calls) > 0 && (unbatched || c.isolated || calls[0].isolated || isFull) {
+		needsNewBatch := c.isolated || b.work+cost >= limit
+		if needsNewBatch && len(b.calls) > 0 {
+			b.isFull = true
+		}
+		if b.isFull {
 			break
 		}
 		taken++
@@ -231,13 +233,14 @@ func (p *primary) takeLocked() (calls []*queuedCall) {
 			p.finishLocked(c, nil, admission.ErrOverloaded)
 		default:
 			c.exempt = true
-			calls = append(calls, c)
-			size += c.request.Bytes()
-			work += cost
+			b.calls = append(b.calls, c)
+			b.bytes += c.request.Bytes()
+			b.work += cost
+			b.isFull = unbatched || needsNewBatch || len(b.calls) == maxBatchCalls || b.bytes > maxBatchBytes
 		}
 	}
 	p.queue = slices.Delete(p.queue, 0, taken)
-	return calls
+	return b.calls[before:]
 }
 
 // requeue puts calls that were not committed back at the head of the queue.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -20,6 +21,8 @@ import (
 type till struct {
 	daemon *core.Daemon
 	frozen chan struct{} // while it is open, the server neither runs Add nor accepts connections
+
+	savingTime atomic.Int64 // how long GetState takes, as a time.Duration
 
 	mu     sync.Mutex
 	total  int
@@ -57,6 +60,7 @@ func (t *till) Spoil() {
 }
 
 func (t *till) GetState() (int, error) {
+	time.Sleep(time.Duration(t.savingTime.Load()))
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.broken {
