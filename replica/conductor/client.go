@@ -28,6 +28,12 @@ const switchTimeout = 2 * time.Minute
 // annotationCaller names the client of a request.  It is appended, and so overrides a forged one.
 const annotationCaller = "PCWH"
 
+// annotationIsLeader says in a reply that this node leads.  Further calls save a hop if they come here.
+const annotationIsLeader = "PCIL"
+
+// annotationPacked marks the handshake of the Python package.  Other clients would show annotationIsLeader to their callers.
+const annotationPacked = "PCPK"
+
 // forwardFunc is [core.DaemonOptions].Forward.
 type forwardFunc = func(ctx context.Context, v *core.Visitor) (core.Forwarder, error)
 
@@ -50,6 +56,7 @@ func (s *Service) Forward(others forwardFunc) forwardFunc {
 
 func (s *Service) forward(ctx context.Context, v *core.Visitor, t *fsm.Topic, keys *keyPool) (core.Forwarder, error) {
 	c := &client{service: s, visitor: v, calls: s.appenderTo(v.Object), keys: keys, object: v.Object}
+	_, c.seeksLeader = core.RequestAnnotation(ctx, annotationPacked)
 	if s.opts.Caller != nil {
 		c.caller = []byte(s.opts.Caller(ctx))
 	}
@@ -89,6 +96,8 @@ type client struct {
 	definition Definition
 	suspended  bool
 	offered    core.Metadata
+
+	seeksLeader bool // the client understands annotationIsLeader
 
 	mu          sync.Mutex // guards what follows; see [client.retire]
 	outdated    bool
@@ -150,6 +159,11 @@ func (c *client) Forward(ctx context.Context, r *core.Forwarded) error {
 	}
 	if err := c.checkReturned(ctx, r.Method(), answer); err != nil {
 		return err
+	}
+	if c.seeksLeader && c.service.supervisorOf(c.object) != nil {
+		if answer, err = pipeline.Annotate(answer, annotationIsLeader, nil); err != nil {
+			return err
+		}
 	}
 	return r.Answer(answer)
 }

@@ -133,9 +133,7 @@ func (s *Service) answer(ctx context.Context, q *leaderRequest) ([]byte, error) 
 	if q.kind == requestReach {
 		return nil, s.answerReach(ctx, q.object)
 	}
-	s.mu.Lock()
-	c := s.supervisors[q.object]
-	s.mu.Unlock()
+	c := s.supervisorOf(q.object)
 	if c == nil {
 		return nil, errFollower
 	}

@@ -227,6 +227,13 @@ func (s *Service) register(object string, c *supervisor) {
 	s.supervisors[object] = c
 }
 
+// supervisorOf returns nil unless this node drives the object.
+func (s *Service) supervisorOf(object string) *supervisor {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.supervisors[object]
+}
+
 // errNotLeading means that the request must be retried, with another node or after a moment.
 var errNotLeading = errors.New("conductor: this node is not the leader")
 

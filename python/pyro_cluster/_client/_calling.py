@@ -69,7 +69,7 @@ async def _call(group: Group, call: Call) -> Any:
                 group.tracer.chosen(call, member)
             results = await first_attempt(group, call, member, now)
             if results:
-                slots.release(call)
+                _finish(group, call)
                 return results[0]
 
         result = await SlowPath(group, call).go_on(None if call.attempts else member)

@@ -146,6 +146,8 @@ class Connection:
     def has_fast_path(self) -> bool:
         """Whether both ends write and read the messages of _fast_messages.py."""
         metadata = self.metadata
+        if metadata.is_replicated:
+            return self._serializer_id == _values.SERPENT
         takes_annotations = metadata.heeds_deadlines and metadata.takes_call_ids
         return metadata.is_package and takes_annotations and self.codec.packs_directly
 
@@ -205,9 +207,13 @@ class Connection:
 
         Otherwise keep them, so that receive() goes on with them.
         """
-        results = _fast_messages.read_reply(received, self._sequence)
+        reply = received
+        if self.metadata.is_replicated:
+            # The slow path gets the replies of followers, and the first packed reply, from which the codec learns.
+            reply = (self.codec.member_packs and _fast_messages.without_leader_mark(received)) or b""
+        results = _fast_messages.read_reply(reply, self._sequence)
         if results is None and typed:
-            results = _fast_messages.read_typed_reply(received, self._sequence)
+            results = _fast_messages.read_typed_reply(reply, self._sequence)
         if results is None:
             self._chunks.append(received)
         else:

@@ -1,4 +1,4 @@
-"""The fast path: a first attempt on an idle connection to a server of this package, which soon returns a result.
+"""The fast path: a first attempt on an idle connection to this package's server or replica, which soon returns.
 
 A small call has no hot spot, and its time depends on how much code it runs. So the fast path skips the slow path's
 checks that cannot apply to such a call. It leaves all failures to the slow path.
@@ -12,7 +12,6 @@ from typing import Any
 from Pyro5.callcontext import current_context
 
 from .._codec import _fast_messages
-from .._io._ids import fresh_id
 from ._attempt import Attempt
 from ._call import Call
 from ._connection import Connection
@@ -69,6 +68,8 @@ async def first_attempt(group: Group, call: Call, member: Member, now: float) ->
     member.calls.discard(call)
     member.release(connection)
     group.policy.note_result(member, now)
+    if connection.metadata.is_replicated:  # Only the leader's replies take the fast path.
+        group.policy.note_answer_of_leader(member)
     group.slots.admission.observe(call.method.name, ended - now, ended)
     if member.ejected:
         member.readmit()
@@ -87,10 +88,12 @@ def _leave_open(call: Call, member: Member, connection: Connection, route: Route
 def _request(
     group: Group, call: Call, member: Member, connection: Connection, route: Route, seconds_left: float
 ) -> bytes:
-    annotations = b""
     if route.contract:
-        call.id = fresh_id()
-        annotations = _fast_messages.CALL_ID + call.id
+        route.identify(call, group.keys)
+    if connection.metadata.is_replicated:
+        return route.request(call, connection, call.deadline)
+
+    annotations = _fast_messages.CALL_ID + call.id if call.id else b""
     may_push_back = route.offers_pushback and group.has_alternative_to(member)
     if may_push_back:
         annotations += _fast_messages.PUSHBACK

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from random import Random
 
 from .._io._process import PerProcess
@@ -9,6 +10,12 @@ from .._io._runtime import log
 from ._attempt import Attempt
 from ._balancer import pick
 from ._member import Member
+
+# Seconds after its last answer for which the leader gets all calls of a replicated object. It is short, so that a leader
+# that hangs or is cut off catches few calls, and so that clients with little traffic stay spread over the nodes.
+_FOLLOW_LEADER_FOR = 0.05
+# Further calls in flight go through the followers, since the pool keeps no more connections to one node.
+_MAX_CALLS_AT_LEADER = 64
 
 
 class Policy:
@@ -30,6 +37,9 @@ class Policy:
     def note_leader(self, location: str, members: list[Member]) -> None:
         """A node has said that it had to forward the call."""
 
+    def note_answer_of_leader(self, member: Member) -> None:
+        """A node has answered for a replicated object, and has said that it did not have to forward the call."""
+
     def note_result(self, member: Member, sent: float) -> None:
         """Record that the method has returned. ``sent`` is the time at which the request was sent."""
 
@@ -44,6 +54,20 @@ class Balanced(Policy):
     """The policy for a name. It spreads the calls, and avoids a member that fails far more often than its peers."""
 
     spreads_calls = True
+    _leader: Member | None = None
+    _follows_until = 0.0
+
+    def pick(self, members: list[Member]) -> Member | None:
+        leader = self._leader
+        if leader and time.monotonic() < self._follows_until:
+            takes_calls = leader.is_healthy and len(leader.calls) < _MAX_CALLS_AT_LEADER
+            if takes_calls and leader in members:
+                return leader
+        return pick(members, self.preferred, False, self.random)
+
+    def note_answer_of_leader(self, member: Member) -> None:
+        self._leader = member
+        self._follows_until = time.monotonic() + _FOLLOW_LEADER_FOR
 
     def note_leader(self, location: str, members: list[Member]) -> None:
         # The leader's host name may have several addresses.
@@ -58,6 +82,7 @@ class Balanced(Policy):
         self._count_failure(attempt, members)
 
     def note_failure(self, attempt: Attempt, members: list[Member]) -> None:
+        self._leader = None
         attempt.member.failures.note_no_answer(attempt.sent)
         self._count_failure(attempt, members)
 

@@ -75,14 +75,15 @@ class Pool:
         self._has_warned = False
 
     def take_ready(self, location: str, owner: object, ips: list[str], now: float) -> Connection | None:
-        """Return the newest connection to a server of this package, if it is the owner's and needs no check."""
+        """Return the newest connection to a server, if it is the owner's and needs no check."""
         try:
             idle = self.servers[location]
             newest = idle.pop()
         except LookupError:
             return None
         is_trusted = newest.owner is owner and newest.ips == ips and now <= newest.trusted_until
-        if is_trusted and (now - newest.idle_since < _JUST_USED or newest.stream.is_quiet()):
+        was_just_used = newest.metadata.is_package and now - newest.idle_since < _JUST_USED
+        if is_trusted and (was_just_used or newest.stream.is_quiet()):
             return newest
         idle.append(newest)
         return None

@@ -10,8 +10,10 @@ from .._codec import _annotations
 from .._codec._fast_messages import CALL_ID, PUSHBACK
 from .._codec._wire import encode_annotations
 from .._contract import Contract
+from .._io._ids import fresh_id
 from ._call import DESCRIBE, GET_ATTRIBUTE, SET_ATTRIBUTE, Call, Method
 from ._connection import Connection, Metadata
+from ._keys import Keys
 
 _DEADLINE = struct.Struct("!4sII")  # the annotation, with its name and its length
 _DEADLINE_NAME = _annotations.DEADLINE.encode()
@@ -59,12 +61,22 @@ class Route:
         self.repeatable = self.is_numbered or contract in (Contract.IDEMPOTENT, Contract.READ_ONLY)
         self.offers_pushback = metadata.offers_pushback and not self.oneway and not self.is_numbered
         self.time_limit = metadata.time_limits.get(method.name)
-        needs_more = self.oneway or self.is_numbered or self.time_limit is not None or method.request == DESCRIBE
+        needs_more = self.oneway or self.time_limit is not None or method.request == DESCRIBE
         self.allows_fast_path = connection.has_fast_path and not needs_more
         """Whether a first attempt can take the fast path."""
         self._object_id = object_id
         self._heeds_deadlines = metadata.heeds_deadlines and not self.oneway
         self._takes_ids = metadata.takes_call_ids
+
+    def identify(self, call: Call, keys: Keys) -> None:
+        """Give a repeatable call an idempotency key or a call id, by which the servers recognize a retry."""
+        if call.key is not None:
+            return
+        if self.is_numbered:
+            call.key = keys.next()
+            call.annotations[_annotations.IDEMPOTENCY_KEY] = call.key.annotation
+        elif not call.id:
+            call.id = fresh_id()
 
     def request(self, call: Call, connection: Connection, limit: float, may_push_back: bool = False) -> bytes:
         """Return the message for one attempt, which ends at ``limit``. An exception leaves the connection usable."""

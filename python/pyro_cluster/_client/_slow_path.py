@@ -17,7 +17,6 @@ from .._codec import _annotations
 from .._codec._encoding import NotUnpacked
 from .._codec._remote_exceptions import with_remote_traceback
 from .._errors import as_received
-from .._io._ids import fresh_id
 from .._io._runtime import log
 from ._attempt import Attempt, first_ended
 from ._call import DESCRIBE, Call, end_to_end
@@ -189,7 +188,7 @@ class SlowPath:
         """Return the message for an attempt, and when the attempt times out."""
         call = self._call
         if route.contract:
-            self._identify(route)
+            route.identify(call, self._group.keys)
         elif call.maybe_ran:
             raise Failed(errors.ProtocolError("this server does not allow the call to be repeated"))
 
@@ -206,17 +205,6 @@ class SlowPath:
             return route.request(call, connection, limit, may_push_back), limit
         except errors.ProtocolError as error:
             self._reject(member, error)
-
-    def _identify(self, route: Route) -> None:
-        """Give a repeatable call an idempotency key or a call id, by which the servers recognize a retry."""
-        call = self._call
-        if call.key is not None:
-            return
-        if route.is_numbered:
-            call.key = self._group.keys.next()
-            call.annotations[_annotations.IDEMPOTENCY_KEY] = call.key.annotation
-        elif not call.id:
-            call.id = fresh_id()
 
     def _conclude_traced(self, attempt: Attempt) -> Any:
         assert self._group.tracer is not None
@@ -299,6 +287,8 @@ class SlowPath:
         if _annotations.LEADER in annotations:
             leader = bytes(annotations[_annotations.LEADER]).decode(errors="replace")
             group.policy.note_leader(leader, group.members)
+        if _annotations.IS_LEADER in annotations:
+            group.policy.note_answer_of_leader(attempt.member)
         current_context.response_annotations = end_to_end(annotations) if annotations else {}
 
     def _fail(self, attempt: Attempt, outcome: Outcome, error: Exception) -> NoReturn:

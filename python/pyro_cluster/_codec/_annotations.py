@@ -33,6 +33,7 @@ END_TO_END = (TRACE_PARENT, TRACE_STATE)  # This project's other annotations are
 
 # Between a node and its clients or replicas.
 LEADER = "PCLD"  # the address of the leader, in a follower's reply to a write
+IS_LEADER = "PCIL"  # the leader itself has answered for a replicated object, without a hop through a follower
 CUT_OFF = "PCCO"  # asks a node that is cut off to refuse a call of the event service; nodes before 0.8 ignore it
 OUTCOMES = "PCFL"  # the calls of a group that have failed since the last report; nodes before 0.6 ignore it
 MEMBER_LIST = "PCML"  # asks for a delta to the list with this token; nodes before 0.7 ignore it

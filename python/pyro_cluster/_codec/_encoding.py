@@ -47,7 +47,8 @@ class ClientCodec:
     def __init__(self, serializer: Serializer, direct: bool = False, relayed: bool = False) -> None:
         self._serializer, self._id = serializer, serializer.serializer_id
         self._direct, self._relayed = direct, relayed
-        self._member_packs = False
+        self.member_packs = False
+        """Whether a packed reply has come through the node, so that calls are packed too."""
         self.packs_directly: bool = direct and not relayed and self._id == SERPENT
         self.kind = direct, relayed
         """Connections of the same kind can be sent the same payload."""
@@ -82,7 +83,7 @@ class ClientCodec:
         self, target: str, method: str, args: tuple[Any, ...], kwargs: Mapping[str, Any], may_repeat: bool, typed: bool
     ) -> tuple[bytes, Mapping[str, bytes]]:
         if self._id == SERPENT:
-            if self._direct or (self._member_packs and may_repeat):
+            if self._direct or (self.member_packs and may_repeat):
                 packed, added = _pack_call(target, method, args, kwargs, typed)
                 if packed and self._direct:
                     return packed, added
@@ -101,7 +102,7 @@ class ClientCodec:
         if self._id != SERPENT or reply.data[:1] != _RESULT:
             offsets = reply.annotations.get(_annotations.UTC_OFFSETS, b"")
             return _values.load(self._serializer, bytes(reply.data), UNREADABLE_RESULT, typed, offsets)
-        self._member_packs = self._relayed
+        self.member_packs = self._relayed
         if typed and (fingerprint := reply.annotations.pop(_annotations.FINGERPRINTS, None)):
             return Packed(reply.data[1:], bytes(fingerprint))
         try:
@@ -115,7 +116,7 @@ class ClientCodec:
             return
         frames = "".join(getattr(error, "_pyroTraceback", None) or ()).split('File "')
         if len(frames) > 2 and frames[2].partition("\n")[0].endswith("loadsCall"):
-            self._member_packs = False
+            self.member_packs = False
             raise NotUnpacked(error)
 
 
@@ -135,8 +136,14 @@ def _envelope(target: str, method: str) -> bytes:
     return _serpent.dump((target, method, (placeholder,), {}), bytes_repr=True) + _IN_ANNOTATION
 
 
+def is_envelope(payload: bytes) -> bool:
+    # The size is limited because open_envelope caches the payload.
+    return payload[-len(_IN_ANNOTATION) :] == _IN_ANNOTATION and len(payload) < 1 << 14
+
+
 @functools.lru_cache(maxsize=1024)
-def _open_envelope(payload: bytes) -> tuple[str, str]:
+def open_envelope(payload: bytes) -> tuple[str, str]:
+    """Return the object and the method of a call through a node. The node has checked these, and not the packed ones."""
     target, method, _, _ = _serpent.parse(payload)
     return target, method
 
@@ -182,13 +189,10 @@ class ServerCodec:
             if payload[:1] == _CALL:
                 target, method, args, kwargs = self._unpack(payload)
                 return target, method, tuple(args), kwargs
-            mark = payload[-len(_WANTS_PACKED) :]
-            # The size is limited because _open_envelope caches the payload.
-            if self._arguments and mark == _IN_ANNOTATION and len(payload) < 1 << 14:
+            if self._arguments and is_envelope(payload):
                 _, _, args, kwargs = self._unpack(self._arguments)
-                # Take the object and the method from the envelope, which is what the node has checked.
-                return *_open_envelope(bytes(payload)), tuple(args), kwargs
-            self._reply_packed = mark == _WANTS_PACKED
+                return *open_envelope(bytes(payload)), tuple(args), kwargs
+            self._reply_packed = payload[-len(_WANTS_PACKED) :] == _WANTS_PACKED
         serializer, kind = self.serializer, self.serializer.serializer_id
         if self.is_typed:
             self.notes = self.notes or Notes()

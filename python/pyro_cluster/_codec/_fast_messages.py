@@ -6,11 +6,15 @@ fast-path request are its deadline, and then perhaps CALL_ID and PUSHBACK, in th
 A server also reads a request in which end-to-end annotations, such as those of a trace, precede them.
 The fingerprints of typed records may precede them too, and are the one annotation that a reply may have.
 
+A call of a replicated object is *relayed*. Its request has the packed call in an annotation, and gets to the server with its
+caller and its id, but no deadline. The leader adds IS_LEADER to its reply.
+
 Each function returns None for any other message, and for one that is wrong. The slow path then deals with it.
 """
 
 from __future__ import annotations
 
+import math
 import struct
 import uuid
 from collections.abc import Mapping
@@ -20,11 +24,12 @@ from Pyro5 import config
 from Pyro5.protocol import FLAGS_CORR_ID, MSG_INVOKE, MSG_RESULT
 
 from . import _annotations, _packed
+from ._encoding import is_envelope, open_envelope
 from ._values import SERPENT
-from ._wire import HEADER_SIZE, MAGIC, MIN_COMPRESSED, PREFIX
+from ._wire import HEADER_SIZE, MAGIC, MIN_COMPRESSED, PREFIX, Message
 
 _Call: TypeAlias = tuple[str, str, tuple[Any, ...], dict[str, Any]]
-Request: TypeAlias = tuple[int, bytes, int, bytes, bool, dict[str, Any], _Call]
+Request: TypeAlias = tuple[int, bytes, float, bytes, bool, dict[str, Any], _Call]
 """The sequence number, the correlation id, the milliseconds, the call id, whether it may get pushback, the end-to-end
 annotations, and the call.
 
@@ -49,9 +54,13 @@ _REPLY = struct.Struct("!10sHII16sI")
 _REPLY_WITHOUT_ID = struct.Struct("!10sHII16xIB")  # This includes the first byte of the payload.
 _REQUEST_START = PREFIX + struct.pack("!BBH", MSG_INVOKE, SERPENT, 0)
 _CORRELATED_REQUEST_START = PREFIX + struct.pack("!BBH", MSG_INVOKE, SERPENT, FLAGS_CORR_ID)
+REQUEST_STARTS = _REQUEST_START, _CORRELATED_REQUEST_START
 _REPLY_START = PREFIX + struct.pack("!BBH", MSG_RESULT, SERPENT, FLAGS_CORR_ID)
 _MAGIC = struct.pack("!I", MAGIC)
 _BEFORE_MILLISECONDS = _MAGIC + _DEADLINE
+
+_SIZES = struct.Struct("!12sII")  # the start of a header, and the sizes of the payload and of the annotations
+_IS_LEADER = _ANNOTATION.pack(_annotations.IS_LEADER.encode(), 0)
 
 _PACKED_RESULT = 0x91  # msgpack's array of one
 
@@ -108,12 +117,49 @@ def read_request(received: bytes, typed: bool = False) -> Request | None:
             fingerprints = end_to_end.pop(_annotations.FINGERPRINTS, None)
         call_id, may_push_back = (b"", False) if at == end else _read_annotations(received[at:end])
 
-        if fingerprints and typed:
-            target, method, args, kwargs = _packed.unpack_typed_call(payload, bytes(fingerprints))
-            call = target, method, tuple(args), kwargs
-        else:
-            call = _packed.unpack_call(payload)
+        call = _unpack_typed(payload, fingerprints) if fingerprints and typed else _packed.unpack_call(payload)
         return sequence, correlation, milliseconds, call_id, may_push_back, end_to_end, call
+    except Exception:  # noqa: BLE001 - the slow path reports it
+        return None
+
+
+def _unpack_typed(packed: bytes, fingerprints: bytes) -> _Call:
+    target, method, args, kwargs = _packed.unpack_typed_call(packed, bytes(fingerprints))
+    return target, method, tuple(args), kwargs
+
+
+def split_first(received: bytes) -> tuple[bytes, bytes]:
+    """Return the first message, or as much of it as there is, and the bytes after it."""
+    if len(received) < HEADER_SIZE:
+        return received, b""
+    _, size, annotated = _SIZES.unpack_from(received)
+    end = HEADER_SIZE + annotated + size
+    return received[:end], received[end:]
+
+
+def read_relayed_request(received: bytes, typed: bool) -> Request | None:
+    """Like ``read_request``, for a request of the leader. CALLER is among the annotations that it returns."""
+    try:
+        message = Message(received)
+        if message.size != len(received) or not received.startswith(REQUEST_STARTS):
+            return None
+        message.complete(received)
+        annotations = message.annotations
+        packed = annotations.pop(_annotations.PACKED, None)
+        fingerprints = annotations.pop(_annotations.FINGERPRINTS, None)
+        call_id = bytes(annotations.pop(_annotations.CALL_ID, b""))
+        if not packed or len(call_id) != 16 or not is_envelope(message.data):
+            return None
+        for key in annotations:
+            if key != _annotations.CALLER and not _annotations.is_end_to_end(key):
+                return None
+
+        _, _, args, kwargs = (
+            _unpack_typed(packed, fingerprints) if fingerprints and typed else _packed.unpack_call(packed)
+        )
+        target, method = open_envelope(bytes(message.data))
+        correlation = message.corr_id if message.flags & FLAGS_CORR_ID else b""
+        return message.seq, correlation, math.inf, call_id, False, annotations, (target, method, args, kwargs)
     except Exception:  # noqa: BLE001 - the slow path reports it
         return None
 
@@ -166,6 +212,18 @@ def _write_typed_reply(sequence: int, correlation: bytes, result: _packed.Packed
         return None
     head = _REPLY.pack(_REPLY_START, sequence, size, _FINGERPRINT_SIZE, correlation, MAGIC)
     return head + _AFTER_TYPED_HEADER.pack(_FINGERPRINT, result.fingerprint, _PACKED_RESULT) + result.data
+
+
+def without_leader_mark(received: bytes) -> bytes | None:
+    """Return a relayed reply as the server has written it, if it ends its annotations with IS_LEADER."""
+    if not HEADER_SIZE <= len(received) <= _LARGEST:
+        return None
+    start, size, annotated = _SIZES.unpack_from(received)
+    others = annotated - len(_IS_LEADER)
+    mark = HEADER_SIZE + others
+    if others < 0 or not received.startswith(_IS_LEADER, mark):
+        return None
+    return _SIZES.pack(start, size, others) + received[_SIZES.size : mark] + received[HEADER_SIZE + annotated :]
 
 
 def read_typed_reply(received: bytes, sequence: int) -> list[Any] | None:

@@ -100,7 +100,8 @@ class Dispatcher:
         self.name, self._interface, self._run = name, interface, run
         self._run_atomic = run_atomic if interface.atomic else None
         self.is_typed = bool(interface.signatures)
-        self._reads = {"__getattr__"} | {
+        self.atomic = interface.atomic
+        self.reads = {"__getattr__"} | {
             name for name, method in interface.methods.items() if contract_of(method) is Contract.READ_ONLY
         }
         self.capacity = capacity or Capacity(None)
@@ -119,8 +120,7 @@ class Dispatcher:
             },
             name: extra,
         }
-        has_only_to_run_them = not (cancel_abandoned or replicated or extra)
-        self.fast_methods = interface.binders() if has_only_to_run_them else {}
+        self.fast_methods = {} if cancel_abandoned else interface.binders()
         """The methods that the fast path may call."""
 
     def serves(self, target: str) -> bool:
@@ -234,7 +234,7 @@ class Dispatcher:
             raise AttributeError(f"{target} has no attribute {method!r}")
         try:
             member, operation = self._interface.operation(method, args, kwargs, call._notes)
-            call._member, call._reads = member, method in self._reads
+            call._member, call._reads = member, method in self.reads
             if self.guard:
                 self.guard.check(call._identity, member)
         except (AttributeError, PermissionError) as error:
@@ -244,7 +244,7 @@ class Dispatcher:
         IN_SERVED_CALL.set(True)
         if self.cancels_abandoned:
             self._watch_caller(call, caller)
-        is_atomic = (method, member) in self._interface.atomic
+        is_atomic = (method, member) in self.atomic
         args = arguments(method, args)
         return self.execute(call, member, lambda *_: operation, args, kwargs, caller, mid_batch, is_atomic)
 

@@ -1,4 +1,4 @@
-"""The server's fast path, which answers a small call of a method, from this package's client.
+"""The server's fast path, which answers a small call of a method, from this package's client or through the leader.
 
 A small call has no hot spot, and its time depends on how much code it runs. So the fast path skips all of
 the dispatcher's steps that cannot apply to such a call. It leaves other requests untouched, and has the dispatcher
@@ -23,13 +23,13 @@ from .._io._ids import as_uuid, fresh_uuid
 from ._connection import FIRST_READ, Connection
 from ._context import CURRENT, CallInfo
 from ._dispatch import Dispatcher
-from ._request import describe
+from ._request import client_of_leader, describe
 from ._stats import OK, SLOW, STATS
 
 
 def is_possible(dispatcher: Dispatcher, connection: Connection, max_request_bytes: int | None) -> bool:
     """Report whether a connection can use the fast path, which does not check ``max_request_bytes``."""
-    is_own_client = connection.is_ours and connection.packs and connection.credentials is None
+    is_own_client = connection.is_ours and connection.packs
     takes_any_size = max_request_bytes is None or max_request_bytes >= FIRST_READ
     return is_own_client and takes_any_size and bool(dispatcher.fast_methods)
 
@@ -40,6 +40,8 @@ class FastPath:
     def __init__(self, dispatcher: Dispatcher, connection: Connection) -> None:
         self._dispatcher = dispatcher
         self._connection = connection
+        self._is_leader = connection.credentials is not None
+        self._read = _fast_messages.read_relayed_request if self._is_leader else _fast_messages.read_request
         codec = ServerCodec.for_packed_call(serializers_by_id[SERPENT], dispatcher.is_typed)
         self._encoder = dispatcher.encoder(codec, connection)
         self._served_context = contextvars.Context()
@@ -48,7 +50,9 @@ class FastPath:
     def answer_while_eligible(self) -> None:
         """Answer requests until one needs the slow path, and leave that request in the connection's buffer."""
         connection = self._connection
-        while not connection.unread:
+        while not connection.unread or (
+            self._is_leader and connection.unread.startswith(_fast_messages.REQUEST_STARTS)
+        ):
             # The client is still busy with the last reply, so these preparations do not delay it.
             own_id, own_uuid = fresh_uuid()
             call = CallInfo(connection.identity, 0.0, 0.0, own_id)
@@ -56,14 +60,19 @@ class FastPath:
             context = self._served_context.copy()
             context.run(CURRENT.set, call)
 
-            received = connection.receive(FIRST_READ)
+            received = connection.unread or connection.receive(FIRST_READ)
+            following = b""
+            if self._is_leader:  # It sends a batch of requests at once.
+                received, following = _fast_messages.split_first(received)
+            connection.unread = following
             if not self._answer(received, call, own_uuid, context):
-                connection.unread = received
+                connection.unread = received + following
+                return
 
     def _answer(self, received: bytes, call: CallInfo, correlation_id: uuid.UUID, context: contextvars.Context) -> bool:
         """Answer the bytes if they are a fast-path request, and report whether they were."""
         dispatcher, connection = self._dispatcher, self._connection
-        request = _fast_messages.read_request(received, dispatcher.is_typed)
+        request = self._read(received, dispatcher.is_typed)
         if request is None or dispatcher.activity.is_draining:
             return False
         sequence, correlation, milliseconds, call_id, may_push_back, annotations, requested = request
@@ -71,7 +80,12 @@ class FastPath:
         bind = dispatcher.fast_methods.get(member)
         if bind is None or target != dispatcher.name:
             return False
-        if dispatcher.guard and not dispatcher.guard.allows(connection.identity, member):
+        is_atomic = False
+        if self._is_leader:
+            call._identity = client_of_leader(annotations)
+            call._reads = member in dispatcher.reads
+            is_atomic = (member, member) in dispatcher.atomic
+        if dispatcher.guard and not dispatcher.guard.allows(call._identity, member):
             return False
 
         if correlation:
@@ -90,7 +104,9 @@ class FastPath:
         try:
             outcome = OK
             try:
-                result = context.run(dispatcher.execute, call, member, bind, args, kwargs, connection)
+                result = context.run(
+                    dispatcher.execute, call, member, bind, args, kwargs, connection, is_atomic=is_atomic
+                )
                 has_changed_context = values["response_annotations"] or values["correlation_id"] is not correlation_id
                 reply = None if has_changed_context else _fast_messages.write_reply(sequence, correlation, result)
                 if reply is None:

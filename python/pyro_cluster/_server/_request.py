@@ -28,7 +28,7 @@ def enter(connection: Connection, request: Message) -> CallInfo:
     if len(milliseconds) == 4 and not flags & FLAGS_ONEWAY:
         deadline = now + int.from_bytes(milliseconds, "big") / 1000
 
-    identity = connection.identity if connection.credentials is None else _client_of_leader(annotations)
+    identity = connection.identity if connection.credentials is None else client_of_leader(annotations)
     own_id, correlation_id = fresh_uuid()
     call = CallInfo(identity, now, deadline, own_id)
     if flags & FLAGS_CORR_ID:
@@ -62,7 +62,7 @@ def describe(
     return values
 
 
-def _client_of_leader(annotations: dict[str, bytes]) -> Identity:
+def client_of_leader(annotations: dict[str, bytes]) -> Identity:
     """Return the client on whose behalf the leader calls a replica. Leaders of earlier releases name no client."""
     who = bytes(annotations.pop(_annotations.CALLER, b""))
     return Identity(who[1:].decode(errors="replace") or None, who[:1] == b"L", token=True, certificate=True)

@@ -1,0 +1,184 @@
+"""Calls of a replicated object go straight to the leader, and take the fast paths, with no other effect than speed."""
+
+import collections
+import dataclasses
+import threading
+import time
+import uuid
+from concurrent.futures import ThreadPoolExecutor
+from types import SimpleNamespace
+
+import pyro_cluster as pc
+import pytest
+from fast_paths import without_fast_path
+from Pyro5.api import current_context
+from pyro_cluster._client import _policy
+from pyro_cluster._client._member import Member
+from pyro_cluster._client._slow_path import SlowPath
+from pyro_cluster._server._dispatch import Dispatcher
+from things import BOUND
+
+
+@dataclasses.dataclass
+class Point:
+    x: int
+
+
+class Till:
+    def __init__(self):
+        self.amounts = []
+
+    def add(self, amount: int) -> int:
+        self.amounts.append(amount)
+        return sum(self.amounts)
+
+    def add_and_fail(self):
+        self.add(100)
+        raise LookupError("sold out")
+
+    @pc.atomic
+    def fail_atomically(self):
+        self.add_and_fail()
+
+    @pc.atomic
+    def unsendable(self):
+        self.add(1000)
+        return threading.Lock()
+
+    @pc.read_only
+    def total(self) -> int:
+        return sum(self.amounts)
+
+    @pc.read_only
+    def publish_in_read(self):
+        pc.current_call().publish("sales", 1)
+
+    def echo(self, value):
+        return value
+
+    def move(self, point: Point) -> Point:
+        return point
+
+    def count(self):
+        yield 1
+
+    def context(self):
+        call, context = pc.current_call(), current_context
+        context.response_annotations["NOTE"] = b"thanks"
+        has_own_id = context.correlation_id.hex == call.id
+        annotations = {key: bytes(value) for key, value in context.annotations.items()}
+        return repr((call._identity, call.time_left, has_own_id, context.msg_flags, annotations))
+
+
+@pc.typed
+class TypedTill(Till):
+    pass
+
+
+def with_context(till):
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(current_context, "annotations", {"MINE": b"1"})
+        patch.setattr(current_context, "correlation_id", uuid.UUID(int=7))
+        return till.context()
+
+
+CALLS = [
+    lambda till: till.add_and_fail(),
+    lambda till: till.add(1),
+    lambda till: till.add(amount=2),
+    lambda till: till.add(1, 2),
+    lambda till: till.fail_atomically(),
+    lambda till: till.unsendable(),
+    lambda till: till.publish_in_read(),
+    *(lambda till, value=value: till.echo(value) for value in (None, 2**64, b"\0", "x" * 20_000, [{"a": (2, {3})}])),
+    lambda till: till.move(Point(1)),
+    lambda till: till.move(Point("one")),
+    lambda till: till.count(),
+    lambda till: till.context(),
+    with_context,
+    lambda till: till.total(),
+]
+
+
+def outcome(call, till):
+    try:
+        return repr(call(till)), {key: bytes(value) for key, value in current_context.response_annotations.items()}
+    except Exception as error:  # noqa: BLE001 (it is compared)
+        return type(error), str(error)
+
+
+@pytest.fixture
+def clock(monkeypatch):
+    """Stops the time of the policy, so that a busy machine does not end its preference for the leader."""
+    clock = SimpleNamespace(now=time.monotonic(), monotonic=lambda: clock.now)
+    monkeypatch.setattr(_policy, "time", clock)
+    return clock
+
+
+@pytest.mark.parametrize("cls", [Till, TypedTill])
+def test_all_paths_have_the_same_outcomes(shared_cluster, monkeypatch, clock, cls):
+    def observe(*slow_ends):
+        name = uuid.uuid4().hex
+        with monkeypatch.context() as patch, pc.connect(shared_cluster.address) as cluster:
+            without_fast_path(patch, *slow_ends)
+            with pc.Server(name, cls(), cluster=cluster, replicated=True, drain_timeout=0):
+                till = cluster.proxy(name, cls, timeout=BOUND)
+                # The first call of a method on a connection always takes the slow path.
+                return [outcome(call, till) for call in CALLS for _ in range(3)]
+
+    wanted = observe("client", "server")
+    assert wanted[-1] == ("309", {})
+    assert observe() == wanted
+
+
+def test_batches_take_the_fast_paths(shared_cluster, monkeypatch, clock):
+    name, slow_ends = uuid.uuid4().hex, []
+    go_on, call = SlowPath.go_on, Dispatcher._call
+
+    def counted_go_on(self, member):
+        slow_ends.append(("client", self._call.name))
+        return go_on(self, member)
+
+    def counted_call(self, info, target, method, *args):
+        slow_ends.append(("server", method))
+        return call(self, info, target, method, *args)
+
+    monkeypatch.setattr(SlowPath, "go_on", counted_go_on)
+    monkeypatch.setattr(Dispatcher, "_call", counted_call)
+    with (
+        pc.connect(shared_cluster.address) as cluster,
+        pc.Server(name, TypedTill(), cluster=cluster, replicated=True, drain_timeout=0),
+        ThreadPoolExecutor(4) as threads,
+    ):
+        till = cluster.proxy(name, TypedTill, timeout=BOUND)
+        assert sorted(threads.map(till.add, [1] * 200)) == list(range(1, 201))
+        assert [till.total() for _ in range(200)] == [200] * 200
+    # Each connection has a first call, and a busy machine may delay some replies.
+    assert max(slow_ends.count((end, method)) for end in ("client", "server") for method in ("add", "total")) < 60
+
+
+@pytest.mark.long
+def test_a_busy_client_follows_the_leader(connect, local_cluster, monkeypatch, clock):
+    served_by, release = collections.Counter(), Member.release
+
+    def counted_release(self, connection):
+        if self.object_id == "till":
+            served_by[local_cluster.addresses.index(self.location)] += 1
+        release(self, connection)
+
+    def nodes_of_calls(pause):
+        served_by.clear()
+        for _ in range(60):
+            clock.now += pause
+            totals.append(till.add(1))
+        return set(served_by)
+
+    monkeypatch.setattr(Member, "release", counted_release)
+    with pc.Server("till", Till(), replicated=True, drain_timeout=0), connect(local_cluster.address) as cluster:
+        till, totals = cluster.proxy("till", Till, timeout=BOUND), []
+        assert nodes_of_calls(pause=1) == {0, 1, 2}
+        for change in (lambda: None), (lambda: local_cluster.run("cluster", "transfer")), local_cluster.kill_leader:
+            change()
+            nodes_of_calls(pause=0.01)  # These calls find the leader.
+            assert nodes_of_calls(pause=0.01) == {local_cluster.leader()}
+        assert totals == list(range(1, len(totals) + 1))
