@@ -116,7 +116,9 @@ func (p *primary) grow(m *primaryMember, b *batch) (added []*queuedCall, mayGrow
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	isGivenUp := p.running != b
-	if isGivenUp || p.mustStepDownLocked(m) || !p.pace.isSavingCheap() {
+	// Grants are checked when a batch begins.  A later call could publish to a topic that was removed or forbidden before it.
+	mayPublish := len(m.grants) > 0
+	if isGivenUp || mayPublish || p.mustStepDownLocked(m) || !p.pace.isSavingCheap() {
 		return nil, false
 	}
 	added = p.fillLocked(b)

@@ -116,3 +116,27 @@ func TestFaultsOfOpenBatch(t *testing.T) {
 		})
 	}
 }
+
+func TestLateCallCannotUseRevokedGrant(t *testing.T) {
+	withEachOffice(t, func(w *office) {
+		w.intercept.Store(new(func(_ fsm.Command, apply func() (fsm.Result, error)) (fsm.Result, error) {
+			time.Sleep(slowCommit)
+			return apply()
+		}))
+		for range 3 {
+			w.order("orders", 1, 0)
+		}
+		time.Sleep(10 * time.Second)
+
+		// The first call is being committed when the second one begins a batch.
+		var earlier sync.WaitGroup
+		defer earlier.Wait()
+		for range 2 {
+			client := w.proxy("a", "desk")
+			earlier.Go(func() { w.check(client.Call(w.Context(), "order", nil, "orders", 0, 0)) })
+			time.Sleep(slowCommit / 4)
+		}
+		w.guard.refused.Store("publish:orders", true)
+		w.expectError(w.client, "PermissionError", "order", "orders", 1, 0)
+	})
+}
