@@ -109,6 +109,8 @@ func New(cfg Config) (*Node, error) {
 	n.conductor = conductor.New(conductor.Options{
 		Proxy: n.dial, Guard: n.guard, Logger: n.log, PrimaryTimeout: cfg.PrimaryTimeout, Ready: n.checkReady, Caller: authn.Encode,
 		Transfer: func(ctx context.Context, node string) error { return n.raft.Load().TransferLeadership(ctx, node) },
+
+		SpreadClients: cfg.Limits.MaxRate > 0,
 	})
 	if b := cfg.Backup; b != nil {
 		n.saver = &backups.Saver{Dir: b.Dir, Every: b.Interval, Keep: b.Keep, Logger: n.log}

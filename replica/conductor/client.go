@@ -56,7 +56,8 @@ func (s *Service) Forward(others forwardFunc) forwardFunc {
 
 func (s *Service) forward(ctx context.Context, v *core.Visitor, t *fsm.Topic, keys *keyPool) (core.Forwarder, error) {
 	c := &client{service: s, visitor: v, calls: s.appenderTo(v.Object), keys: keys, object: v.Object}
-	_, c.seeksLeader = core.RequestAnnotation(ctx, annotationPacked)
+	_, isPackage := core.RequestAnnotation(ctx, annotationPacked)
+	c.seeksLeader = isPackage && !s.opts.SpreadClients
 	if s.opts.Caller != nil {
 		c.caller = []byte(s.opts.Caller(ctx))
 	}
@@ -97,7 +98,7 @@ type client struct {
 	suspended  bool
 	offered    core.Metadata
 
-	seeksLeader bool // the client understands annotationIsLeader
+	seeksLeader bool // the client gets annotationIsLeader
 
 	mu          sync.Mutex // guards what follows; see [client.retire]
 	outdated    bool

@@ -52,6 +52,9 @@ type Options struct {
 	// Ready returns an error if this node is not fit to become the leader by such a transfer.  It may
 	// be nil.
 	Ready func(ctx context.Context) error
+	// SpreadClients keeps clients from preferring this node while it leads.  Set it if each node limits
+	// the rate of a client, which would otherwise lose its allowance at the other nodes.
+	SpreadClients bool
 }
 
 // DefaultPrimaryTimeout leaves half of the clients' default timeout for the next primary.

@@ -84,6 +84,8 @@ class Connection:
         """When the latest piece of a reply has arrived that came in several."""
         self.was_broken_before = False
         """Whether the connection has failed at the first bytes of a request."""
+        self.is_at_leader = False
+        """Whether the latest fast-path reply has come from the leader, for a replicated object."""
         self._sequence = 0
         self._is_sent = True  # whether the last request has been sent completely
         self._chunks: list[bytes] = []  # the pieces of an incomplete reply; the first has the header
@@ -207,10 +209,7 @@ class Connection:
 
         Otherwise keep them, so that receive() goes on with them.
         """
-        reply = received
-        if self.metadata.is_replicated:
-            # The slow path gets the replies of followers, and the first packed reply, from which the codec learns.
-            reply = (self.codec.member_packs and _fast_messages.without_leader_mark(received)) or b""
+        reply = self._as_from_member(received) if self.metadata.is_replicated else received
         results = _fast_messages.read_reply(reply, self._sequence)
         if results is None and typed:
             results = _fast_messages.read_typed_reply(reply, self._sequence)
@@ -219,6 +218,14 @@ class Connection:
         else:
             self.trusted_until = now + _TRUST_IDLE
         return results
+
+    def _as_from_member(self, received: bytes) -> bytes:
+        """Return a node's reply as the replica has written it, or nothing if the slow path has to read it."""
+        if not self.codec.member_packs:
+            return b""  # The codec must see the first packed reply.
+        unmarked = _fast_messages.without_leader_mark(received)
+        self.is_at_leader = unmarked is not None
+        return unmarked or received
 
     async def _read(self, deadline: float) -> Message:
         """Read a message that may come in pieces. After a timeout, the next call goes on with it."""

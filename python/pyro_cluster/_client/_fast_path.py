@@ -64,12 +64,12 @@ async def first_attempt(group: Group, call: Call, member: Member, now: float) ->
         _leave_open(call, member, connection, route, now)
         return None
 
+    if connection.is_at_leader:
+        group.policy.note_answer_of_leader(member)
     member.answered_at = ended
     member.calls.discard(call)
     member.release(connection)
     group.policy.note_result(member, now)
-    if connection.metadata.is_replicated:  # Only the leader's replies take the fast path.
-        group.policy.note_answer_of_leader(member)
     group.slots.admission.observe(call.method.name, ended - now, ended)
     if member.ejected:
         member.readmit()

@@ -11,11 +11,8 @@ from ._attempt import Attempt
 from ._balancer import pick
 from ._member import Member
 
-# Seconds after its last answer for which the leader gets all calls of a replicated object. It is short, so that a leader
-# that hangs or is cut off catches few calls, and so that clients with little traffic stay spread over the nodes.
+# Seconds after its last answer for which the leader is preferred. Clients with little traffic stay spread over the nodes.
 _FOLLOW_LEADER_FOR = 0.05
-# Further calls in flight go through the followers, since the pool keeps no more connections to one node.
-_MAX_CALLS_AT_LEADER = 64
 
 
 class Policy:
@@ -60,8 +57,9 @@ class Balanced(Policy):
     def pick(self, members: list[Member]) -> Member | None:
         leader = self._leader
         if leader and time.monotonic() < self._follows_until:
-            takes_calls = leader.is_healthy and len(leader.calls) < _MAX_CALLS_AT_LEADER
-            if takes_calls and leader in members:
+            # Concurrent calls stay spread, or a leader that hangs would hold up all of them.
+            is_idle = leader.is_healthy and not leader.calls
+            if is_idle and leader in members:
                 return leader
         return pick(members, self.preferred, False, self.random)
 

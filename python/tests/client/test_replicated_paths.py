@@ -1,6 +1,6 @@
 """Calls of a replicated object go straight to the leader, and take the fast paths, with no other effect than speed."""
 
-import collections
+import contextlib
 import dataclasses
 import threading
 import time
@@ -13,10 +13,11 @@ import pytest
 from fast_paths import without_fast_path
 from Pyro5.api import current_context
 from pyro_cluster._client import _policy
-from pyro_cluster._client._member import Member
 from pyro_cluster._client._slow_path import SlowPath
 from pyro_cluster._server._dispatch import Dispatcher
+from pyro_cluster.testing import LocalCluster
 from things import BOUND
+from waiting import wait_until
 
 
 @dataclasses.dataclass
@@ -157,28 +158,76 @@ def test_batches_take_the_fast_paths(shared_cluster, monkeypatch, clock):
     assert max(slow_ends.count((end, method)) for end in ("client", "server") for method in ("add", "total")) < 60
 
 
-@pytest.mark.long
-def test_a_busy_client_follows_the_leader(connect, local_cluster, monkeypatch, clock):
-    served_by, release = collections.Counter(), Member.release
+@pytest.fixture
+def picked(monkeypatch):
+    """The locations of the nodes that calls have chosen."""
+    locations, pick = [], _policy.Balanced.pick
 
-    def counted_release(self, connection):
-        if self.object_id == "till":
-            served_by[local_cluster.addresses.index(self.location)] += 1
-        release(self, connection)
+    def noted_pick(self, members):
+        member = pick(self, members)
+        if member:
+            locations.append(member.location)
+        return member
 
-    def nodes_of_calls(pause):
-        served_by.clear()
+    monkeypatch.setattr(_policy.Balanced, "pick", noted_pick)
+    return locations
+
+
+@pytest.fixture
+def nodes_of_calls(picked, clock):
+    def call(till, pause):
+        picked.clear()
         for _ in range(60):
             clock.now += pause
-            totals.append(till.add(1))
-        return set(served_by)
+            till.add(1)
+        return set(picked)
 
-    monkeypatch.setattr(Member, "release", counted_release)
+    return call
+
+
+@pytest.mark.long
+def test_consecutive_calls_follow_the_leader(connect, local_cluster, nodes_of_calls):
     with pc.Server("till", Till(), replicated=True, drain_timeout=0), connect(local_cluster.address) as cluster:
-        till, totals = cluster.proxy("till", Till, timeout=BOUND), []
-        assert nodes_of_calls(pause=1) == {0, 1, 2}
+        till = cluster.proxy("till", Till, timeout=BOUND)
+        assert len(nodes_of_calls(till, pause=1)) == 3
         for change in (lambda: None), (lambda: local_cluster.run("cluster", "transfer")), local_cluster.kill_leader:
             change()
-            nodes_of_calls(pause=0.01)  # These calls find the leader.
-            assert nodes_of_calls(pause=0.01) == {local_cluster.leader()}
-        assert totals == list(range(1, len(totals) + 1))
+            nodes_of_calls(till, pause=0.01)  # These calls find the leader.
+            assert nodes_of_calls(till, pause=0.01) == {local_cluster.addresses[local_cluster.leader()]}
+        assert till.total() == 7 * 60
+
+
+@pytest.mark.long
+def test_concurrent_calls_stay_spread(local_cluster, nodes_of_calls, picked):
+    may_run = threading.Event()
+
+    def hold(call):
+        if call.method == "total":
+            may_run.wait(BOUND)
+        return contextlib.nullcontext()
+
+    with (
+        pc.Server("till", Till(), replicated=True, drain_timeout=0, interceptors=[hold]),
+        pc.connect() as cluster,
+        ThreadPoolExecutor(12) as threads,
+    ):
+        till = cluster.proxy("till", Till, timeout=BOUND)
+        nodes_of_calls(till, pause=0)
+        picked.clear()
+        for calls in range(1, 13):
+            threads.submit(till.total)
+            wait_until(lambda calls=calls: len(picked) >= calls)
+        may_run.set()
+    assert len(set(picked)) == 3
+
+
+@pytest.mark.long
+def test_a_client_keeps_its_rate_at_each_node(nodes_of_calls):
+    with (
+        LocalCluster(args=["--max-rate", "1000"]) as nodes,
+        pc.connect(nodes.address) as cluster,
+        pc.Server("till", Till(), cluster=cluster, replicated=True, drain_timeout=0),
+    ):
+        till = cluster.proxy("till", Till, timeout=BOUND)
+        nodes_of_calls(till, pause=0)
+        assert len(nodes_of_calls(till, pause=0)) == 3
