@@ -123,7 +123,7 @@ def read_request(received: bytes, typed: bool = False) -> Request | None:
         return None
 
 
-def _unpack_typed(packed: bytes, fingerprints: bytes) -> _Call:
+def _unpack_typed(packed: bytes, fingerprints: bytes | memoryview) -> _Call:
     target, method, args, kwargs = _packed.unpack_typed_call(packed, bytes(fingerprints))
     return target, method, tuple(args), kwargs
 

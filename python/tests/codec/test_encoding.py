@@ -119,6 +119,7 @@ class Echo:
 def test_two_ends_with_the_package_pack(cluster, shared_cluster, monkeypatch, replicated):
     name, unpacked, unpack = f"echo-{uuid.uuid4()}", [], _packed.unpack
     monkeypatch.setattr(_packed, "unpack", lambda data: unpacked.append(unpack(data)) or unpacked[-1])
+    monkeypatch.setattr(_packed, "unpack_call", _packed.unpack)  # The server's fast path has its own decoder.
     with pc.Server(name, Echo(), cluster=shared_cluster.address, replicated=replicated) as server:
         assert server.ready.wait(60)
         proxy = cluster.proxy(name)
