@@ -154,9 +154,8 @@ def read_relayed_request(received: bytes, typed: bool) -> Request | None:
             if key != _annotations.CALLER and not _annotations.is_end_to_end(key):
                 return None
 
-        _, _, args, kwargs = (
-            _unpack_typed(packed, fingerprints) if fingerprints and typed else _packed.unpack_call(packed)
-        )
+        call = _unpack_typed(packed, fingerprints) if fingerprints and typed else _packed.unpack_call(packed)
+        _, _, args, kwargs = call
         target, method = open_envelope(bytes(message.data))
         correlation = message.corr_id if message.flags & FLAGS_CORR_ID else b""
         return message.seq, correlation, math.inf, call_id, False, annotations, (target, method, args, kwargs)
