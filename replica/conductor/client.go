@@ -31,6 +31,9 @@ const annotationCaller = "PCWH"
 // annotationIsLeader says in a reply that this node leads.  Further calls save a hop if they come here.
 const annotationIsLeader = "PCIL"
 
+// maxMarkedBytes bounds the replies that get annotationIsLeader, since adding it copies them.
+const maxMarkedBytes = 1 << 20
+
 // annotationPacked marks the handshake of the Python package.  Other clients would show annotationIsLeader to their callers.
 const annotationPacked = "PCPK"
 
@@ -161,7 +164,8 @@ func (c *client) Forward(ctx context.Context, r *core.Forwarded) error {
 	if err := c.checkReturned(ctx, r.Method(), answer); err != nil {
 		return err
 	}
-	if c.seeksLeader && c.service.supervisorOf(c.object) != nil {
+	wantsMark := c.seeksLeader && len(answer) <= maxMarkedBytes
+	if wantsMark && c.service.supervisorOf(c.object) != nil {
 		if answer, err = pipeline.Annotate(answer, annotationIsLeader, nil); err != nil {
 			return err
 		}

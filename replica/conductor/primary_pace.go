@@ -35,7 +35,7 @@ func (f *filtered) get() time.Duration  { return min(f[0], f[1]) }
 func (p *pace) overhead() time.Duration { return p.saving.get() + p.commit.get() }
 
 // isSavingCheap reports whether a batch gains by staying open.  Its state is then read between two commits, and not
-// during one.  So under load a call takes twice a saving and a commit, in place of three commits.
+// during one.  So under load a call takes two savings and two commits, in place of three commits.
 func (p *pace) isSavingCheap() bool { return 2*p.overhead() < 3*p.commit.get() }
 
 // batchTime returns the time limit of a batch, given the duration of the primary's last resync.
