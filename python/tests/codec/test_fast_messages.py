@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from Pyro5 import protocol, serializers
 from pyro_cluster._codec import _annotations, _fast_messages, _packed
-from pyro_cluster._codec._encoding import ClientCodec
+from pyro_cluster._codec._encoding import ClientCodec, ServerCodec
 from pyro_cluster._codec._values import SERPENT
 from pyro_cluster._codec._wire import Message, encode, encode_annotations
 
@@ -154,3 +154,39 @@ def check_reply(received):
         return
     message = parse(received, protocol.MSG_RESULT)
     assert (message.seq, message.annotations, repr(results)) == (1, {}, repr(_packed.unpack(message.data)))
+
+
+@st.composite
+def relayed_requests(draw):
+    codec = ClientCodec(serializers.serializers["serpent"], relayed=True)
+    codec.member_packs = True
+    _, _, args, kwargs = draw(CALLS)
+    payload, added = codec.dump_call("till", "add", args, kwargs, may_repeat=True)
+    chunks = encode_annotations({**added, _annotations.CALLER: b"Ljoe", _annotations.CALL_ID: draw(IDS)})
+    return encode(protocol.MSG_INVOKE, 0, draw(SEQUENCES), SERPENT, payload, chunks, draw(st.just(b"") | IDS))
+
+
+@given(relayed_requests(), st.binary())
+def test_a_relayed_request_is_found_in_its_batch(request_bytes, following):
+    assert _fast_messages.split_first(request_bytes + following) == (request_bytes, following)
+    assert _fast_messages.read_relayed_request(request_bytes, typed=False) is not None
+
+
+@given(damaged(relayed_requests()))
+def test_a_relayed_request_is_left_alone_or_read_as_the_slow_path_would(received):
+    if fast := _fast_messages.read_relayed_request(received, typed=False):
+        sequence, _, _, call_id, _, annotations, call = fast
+        message = parse(received, protocol.MSG_INVOKE)
+        codec = ServerCodec(serializers.serializers["serpent"], message.annotations, packs=True, typed=False)
+        assert repr(call) == repr(codec.loadsCall(message.data))
+        assert sequence == message.seq
+        assert annotations | {_annotations.CALL_ID: call_id} == message.annotations
+
+
+@given(st.binary(), st.sampled_from([{}, {_annotations.FINGERPRINTS: b"1234"}]))
+def test_only_the_mark_of_the_leader_is_removed(payload, others):
+    def reply(annotations):
+        return encode(protocol.MSG_RESULT, 0, 1, SERPENT, payload, encode_annotations(annotations), bytes(16))
+
+    assert _fast_messages.without_leader_mark(reply(others | {_annotations.IS_LEADER: b""})) == reply(others)
+    assert _fast_messages.without_leader_mark(reply(others)) is None
