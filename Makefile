@@ -2,6 +2,8 @@
 SHELL := /bin/sh
 # Tests and the demo find the Python with stock Pyro5 here.
 export PCLUSTER_PYTHON ?= $(CURDIR)/.venv/bin/python
+# Many container images set this.  Each of the many Python programs that tests start would then compile its imports again.
+unexport PYTHONDONTWRITEBYTECODE
 # Go compiles every package again for each combination of settings.  So all targets use those of the
 # released program, and only the race detector needs a second compilation.
 export CGO_ENABLED := 0
@@ -20,6 +22,8 @@ PROFILE ?= lan
 RELEASES ?= all
 # Runs a command as root of namespaces of its own, which needs no root.
 NAMESPACE := unshare --map-root-user --mount
+# Makes two targets at once.  Tests never run that way, because many depend on real time.
+SIDE_BY_SIDE = $(MAKE) --no-print-directory -j 2
 # The pattern "work" below stands for the packages of all modules in go.work, "./..." for those of the module here.
 
 ##@ Start
@@ -29,8 +33,9 @@ help: ## show this list
 	@awk -F ':.*## ' '/^##@ / {printf "\n%s\n", substr($$0, 5)} /^[a-z0-9-]+:.*## / {printf "  make %-17s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 .PHONY: demo
-demo: build venv ## real programs calling each other while replicas and nodes are killed, 30 s
-	go build -o bin/demo ./examples/demo
+demo: ## clients keep calling while a server and the leader are killed
+	@$(SIDE_BY_SIDE) build venv-run
+	$(GO) build -ldflags -w -o bin/demo ./examples/demo
 	bin/demo -program bin/pyro-cluster -python $(PCLUSTER_PYTHON)
 
 .PHONY: build
@@ -44,6 +49,8 @@ RACEFLAGS = $(TESTFLAGS) -race -gcflags=all=-dwarf=false -timeout 20m
 PYTEST = $(PCLUSTER_PYTHON) -m pytest -q
 # pyproject.toml explains the markers.  The plain tests need neither faults nor anything that is not in .venv.
 PLAIN = not faults and not install and not releases and not postgres
+# These files have no plain test, and pytest cannot even import them without python/requirements-dev.txt.
+WITHOUT_DEV_PACKAGES = --ignore python/tests/releases/test_signatures.py --ignore python/tests/postgres
 # The race detector makes these ten times slower, and they have no goroutines.
 UNRACED = ./internal/repocheck ./loadtest/report
 # The suites that kill and pause processes for minutes.
@@ -53,14 +60,16 @@ TOOLS = ./deploy/k8s/e2e/... ./internal/testutil/powercut/... ./loadtest/bench/.
 # These tools do one thing at a time, and need no race detector.
 SERIAL_TOOLS = ./deploy/k8s ./internal/release/...
 
-.PHONY: test quick-go quick-python
+.PHONY: test quick-setup quick-go quick-python
 test: quick-go quick-python ## unit tests, clusters in one process, and the Python package with real nodes and stock Pyro5
 	@[ "$$(uname)" = Linux ] || scripts/linux-tests.sh
 	@echo 'Passed.  CONTRIBUTING.md says which of the slower tests a change needs.'
-quick-go: build venv
+quick-setup:
+	@$(SIDE_BY_SIDE) build venv-test
+quick-go: quick-setup
 	scripts/in-memory.sh env $(GO) test -short $(TESTFLAGS) -p 4 $$(go list ./... | grep -v /internal/e2e)
-quick-python: build venv
-	scripts/in-memory.sh $(PYTEST) -n 3 -m '$(PLAIN) and not long'
+quick-python: quick-setup
+	scripts/in-memory.sh $(PYTEST) -n 3 -m '$(PLAIN) and not long' $(WITHOUT_DEV_PACKAGES)
 
 SOURCE_DIRS = $(filter-out bin/,$(wildcard */))
 
@@ -83,9 +92,11 @@ lint: check-format ## formatting, vet, staticcheck; ruff, mypy
 coverage: build venv ## how much of each Go package and Python file the quick tests run, with pages in bin/coverage
 	scripts/in-memory.sh scripts/coverage.sh -n 3 -m '$(PLAIN)'
 
-.PHONY: venv
+.PHONY: venv venv-run venv-test
 venv:
-	@scripts/venv.sh
+	@scripts/venv.sh dev
+venv-run venv-test: venv-%:
+	@scripts/venv.sh $*
 
 .PHONY: cc
 cc:
@@ -190,7 +201,7 @@ test-security: build venv ## each procedure of docs/security.md while every kind
 test-stalls: venv ## each kind of call and connection while a live server falls behind, three minutes (SEED=1 STALLS='-run /stock -v')
 	scripts/in-memory.sh env $(GO) test $(TESTFLAGS) -timeout 20m ./internal/e2e/stalls -stalls.full -stalls.seed $(SEED) $(STALLS)
 
-PYTHON_TESTS = --ignore python/tests/releases/test_signatures.py --ignore python/tests/replicate --ignore python/tests/postgres
+PYTHON_TESTS = $(WITHOUT_DEV_PACKAGES) --ignore python/tests/replicate
 
 .PHONY: test-pythons test-python-oldest test-python-newest test-python-states
 test-pythons: test-python-oldest test-python-newest test-python-states ## the Python package on the oldest Python and dependencies, and on the newest (NEWEST_PYTHON=3.15)

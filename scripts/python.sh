@@ -20,7 +20,7 @@ newest)
     ;;
 esac
 venv=$PWD/.cache/python-$1
-want=$(echo "$version $dependencies" | cat - python/requirements-dev.txt | cksum)
+want=$(echo "$version $dependencies" | cat - python/requirements-*.txt | cksum)
 [ "$(cat "$venv/made-from" 2>/dev/null || true)" = "$want" ] && exit 0
 
 python=
@@ -40,7 +40,8 @@ if [ -z "$python" ]; then
     python=$conda/bin/python
 fi
 "$python" -m venv --clear "$venv"
-for_tests=$(grep -vE '^(build|coverage|griffe|hatchling|msgspec|mypy|prometheus-client|eventlet|fastapi|gevent|gunicorn|uvicorn|psycopg.*|pydantic|sqlmodel|pyuwsgi|django)>?=' python/requirements-dev.txt | sed 's/#.*//')
+for_tests=$(sed -E -e 's/#.*//' -e '/^(Pyro4|fastapi|pydantic)/d' python/requirements-test.txt)
+for_long_tests=$(grep -E '^(pandas|pyarrow)' python/requirements-dev.txt | sed 's/#.*//')
 # shellcheck disable=SC2086
-"$venv/bin/pip" install -q --disable-pip-version-check --no-compile $for_tests $dependencies
+"$venv/bin/pip" install -q --disable-pip-version-check --no-compile $for_tests $for_long_tests $dependencies
 echo "$want" >"$venv/made-from"

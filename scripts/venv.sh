@@ -1,10 +1,29 @@
 #!/bin/sh
-# Makes .venv with stock Pyro, this checkout's pyro_cluster and its tools.  Does nothing if it is there and up to date.
+# Makes .venv with this checkout's pyro_cluster, and installs the packages that are missing for a purpose:
+#
+#   scripts/venv.sh run      what the package itself needs
+#   scripts/venv.sh test     also what "make test" needs
+#   scripts/venv.sh [dev]    also what all other targets need
+#
 # On Debian as root it installs python3 and its venv module if they are missing.
 set -eu
 cd "$(dirname "$0")/.."
-want=$(cat internal/e2e/interop/requirements.txt python/requirements-dev.txt | cksum)
-[ "$(cat .venv/made-from 2>/dev/null || true)" = "$want" ] && exit 0
+purpose=${1:-dev}
+case $purpose in
+run) lists='run' ;;
+test) lists='run test' ;;
+dev) lists='run test dev' ;;
+*)
+    echo "usage: venv.sh [run|test|dev]" >&2
+    exit 2
+    ;;
+esac
+stock_versions=internal/e2e/interop/requirements.txt
+want=$(cat "$stock_versions" python/requirements-*.txt | cksum)
+have=$(cat .venv/made-from 2>/dev/null || true)
+if [ "$have" = "$want" ] && [ -e ".venv/has-$purpose" ]; then
+    exit 0
+fi
 
 if ! python3 -c 'import venv, ensurepip' 2>/dev/null; then
     if [ "$(id -u)" != 0 ] || ! command -v apt-get >/dev/null 2>&1; then
@@ -18,8 +37,19 @@ if ! python3 -c 'import sys; sys.exit(sys.version_info < (3, 10))'; then
     echo "venv.sh: python3 is $(python3 --version), want 3.10 or newer" >&2
     exit 1
 fi
-rm -rf .venv
-python3 -m venv .venv
-.venv/bin/pip install -q --disable-pip-version-check -r internal/e2e/interop/requirements.txt -r python/requirements-dev.txt
-echo "$PWD/python" >"$(.venv/bin/python -c 'import sysconfig; print(sysconfig.get_path("purelib"))')/pyro_cluster.pth"
-echo "$want" >.venv/made-from
+if [ "$have" != "$want" ]; then
+    rm -rf .venv
+    python3 -m venv .venv
+    echo "$PWD/python" >"$(.venv/bin/python -c 'import sysconfig; print(sysconfig.get_path("purelib"))')/pyro_cluster.pth"
+    echo "$want" >.venv/made-from
+fi
+
+set --
+for list in $lists; do
+    set -- "$@" --requirement "python/requirements-$list.txt"
+done
+# Most modules are never imported, and Python compiles the others when it first needs them.
+.venv/bin/pip install -q --disable-pip-version-check --no-compile --constraint "$stock_versions" "$@"
+for list in $lists; do
+    touch ".venv/has-$list"
+done

@@ -66,7 +66,6 @@ class Command:
         executable, *args = shlex.split(self.line)
         env = {name: value for name, value in os.environ.items() if not name.startswith(("PCLUSTER_", "PYRO_"))}
         env |= {"XDG_CONFIG_HOME": os.getcwd(), "XDG_CACHE_HOME": os.getcwd(), "TERM": "xterm"}
-        env.pop("PYTHONDONTWRITEBYTECODE", None)  # Compiling the package for each of the many starts would be slow.
         return subprocess.Popen(EXECUTABLES[executable] + args, env=env | self.env, bufsize=0, **streams)
 
 
