@@ -50,13 +50,15 @@ def set_value(file: Path, prefix: str, value: str) -> None:
     file.write_text(text, "utf-8")
 
 
-def build(source: Path, version: str, architectures: list[str], image: str) -> None:
-    """Set the version in the copy, and run the usual targets there. They inherit the variables of "make dist"."""
+def set_version(source: Path, version: str, image: str) -> None:
     set_value(source / "internal/versions/product.go", "const Product = ", f'"{version}"')
     set_value(source / "python/pyro_cluster/__init__.py", "__version__ = ", f'"{version}"')
     set_value(source / "deploy/k8s/chart/values.yaml", "image: ", image)
     set_value(source / "deploy/k8s/server-chart/values.yaml", "  image: ", image)  # that of the sidecar
 
+
+def build(source: Path, version: str, architectures: list[str], image: str) -> None:
+    """Run the usual targets in the copy. They inherit the variables of "make dist"."""
     make = ["make", "--no-print-directory", "--old-file=venv", f"VERSION={version}"]
     for arch in architectures:
         settings = [f"ARCH={arch}", f"IMAGE={image}", f"IMAGE_ARCHIVE=bin/pyro-cluster-{version}-image-{arch}.tar"]
@@ -111,13 +113,16 @@ def collect(built: Path, dist: Path) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--version", required=True, help="of the release, or its tag")
-    parser.add_argument("--arch", required=True, help="processors of the images, separated by commas")
     parser.add_argument("--repository", required=True, help="name of the image, without a tag")
+    task = parser.add_mutually_exclusive_group(required=True)
+    task.add_argument("--arch", help="processors of the images, separated by commas")
+    task.add_argument("--push-image", action="store_true", help="only build the image, and push it to its repository")
     args = parser.parse_args()
     if not RELEASE.fullmatch(args.version):
         given = repr(args.version) if args.version else "missing"
         sys.exit(f"dist: VERSION is {given}: give that of a release, such as VERSION=1.2.3, v1.2.3 or v1.2.3-rc.1")
     version = args.version.removeprefix("v")
+    image = f"{args.repository}:{version}"
     dist = ROOT / "bin/dist" / version
 
     # The copy has no history from which the targets could take the time of the commit.
@@ -126,7 +131,11 @@ def main() -> None:
     with tempfile.TemporaryDirectory(prefix="pyro-cluster-dist-") as directory:
         source = Path(directory)
         copy_work_tree(source)
-        build(source, version, args.arch.split(","), f"{args.repository}:{version}")
+        set_version(source, version, image)
+        if args.push_image:
+            subprocess.run(["make", "push", f"VERSION={version}", f"IMAGE={image}"], cwd=source, check=True)
+            return
+        build(source, version, args.arch.split(","), image)
         archive_programs(source / "bin", version)
         collect(source / "bin", dist)
     print("The release is in", dist.relative_to(ROOT))

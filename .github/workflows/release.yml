@@ -1,3 +1,4 @@
+# docs/development.md says how the owner switches publishing on.
 name: Release
 
 on:
@@ -8,6 +9,12 @@ permissions:
   contents: read
 
 jobs:
+  gate:
+    uses: ./.github/workflows/debian.yml
+    with:
+      command: .ci/run
+      timeout-minutes: 75 # This allows for empty caches.
+
   build:
     runs-on: ubuntu-24.04
     timeout-minutes: 45
@@ -23,8 +30,10 @@ jobs:
       - uses: actions/setup-python@v6
         with:
           python-version: "3.13"
-      - run: make dist VERSION="$GITHUB_REF_NAME"
-      - uses: actions/upload-artifact@v5
+      - run: make dist VERSION="$GITHUB_REF_NAME" IMAGE_REPOSITORY="$REGISTRY/pyro-cluster"
+        env:
+          REGISTRY: ${{ vars.PUBLISH_REGISTRY || 'localhost' }}
+      - uses: actions/upload-artifact@v7
         with:
           name: dist
           path: bin/dist
@@ -33,7 +42,7 @@ jobs:
 
   # This is a job of its own, so that the tools that the build downloads never run with the right to write.
   attach:
-    needs: build
+    needs: [gate, build]
     runs-on: ubuntu-24.04
     timeout-minutes: 15
     permissions:
@@ -42,10 +51,56 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - uses: actions/download-artifact@v6
+      - uses: actions/download-artifact@v8
         with:
           name: dist
           path: bin/dist
       - run: scripts/attach-release.sh "$GITHUB_REF_NAME"
         env:
           GH_TOKEN: ${{ github.token }}
+
+  publish-wheels:
+    if: vars.PUBLISH_PYPI == 'true'
+    needs: attach
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    environment: release
+    permissions:
+      id-token: write # PyPI trusts this workflow, so there is no password.
+    steps:
+      - uses: actions/download-artifact@v8
+        with:
+          name: dist
+          path: bin/dist
+      - run: mkdir dist && cp bin/dist/*/*.whl dist
+      - uses: pypa/gh-action-pypi-publish@release/v1
+
+  publish-image-and-charts:
+    if: vars.PUBLISH_REGISTRY != ''
+    needs: attach
+    runs-on: ubuntu-24.04 # It has Docker and Helm.
+    timeout-minutes: 30
+    environment: release
+    env:
+      REGISTRY: ${{ vars.PUBLISH_REGISTRY }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.26"
+          check-latest: true
+          cache: false
+      - uses: actions/download-artifact@v8
+        with:
+          name: dist
+          path: bin/dist
+      - name: Log in to the registry
+        run: |
+          printenv REGISTRY_PASSWORD | docker login "${REGISTRY%%/*}" --username "$REGISTRY_USER" --password-stdin
+          printenv REGISTRY_PASSWORD | helm registry login "${REGISTRY%%/*}" --username "$REGISTRY_USER" --password-stdin
+        env:
+          REGISTRY_USER: ${{ secrets.REGISTRY_USER }}
+          REGISTRY_PASSWORD: ${{ secrets.REGISTRY_PASSWORD }}
+      - run: scripts/push-release.sh "$GITHUB_REF_NAME" "$REGISTRY"
