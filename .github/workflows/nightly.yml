@@ -15,6 +15,12 @@ jobs:
       command: make before-release
       timeout-minutes: 240
 
+  soak:
+    uses: ./.github/workflows/debian.yml
+    with:
+      command: make soak
+      timeout-minutes: 120
+
   vulncheck:
     runs-on: ubuntu-24.04
     timeout-minutes: 20

@@ -25,11 +25,6 @@
 //
 // does the same for a replicated object, whose replicas are struck as well.
 //
-//	go test -v -timeout 0 -run TestSoak ./internal/e2e/chaos -chaos.soak -chaos.duration 1h
-//
-// has 10,000 durable topics with a subscription each, while topics and names come and go.  What the
-// nodes need must not grow.
-//
 //	make test-million
 //
 // has a node load a million names, and list them after it was killed, in bounded memory.

@@ -1,4 +1,4 @@
-// Command security is the Go server of "make test-security", written as docs/go-security.md says.
+// Command security is the Go server of "make test-security" and "make soak", written as docs/go-security.md says.
 // Its arguments are the kind (group or replicated), the object's name, and the address to listen on.
 package main
 
@@ -35,6 +35,7 @@ func main() {
 
 func serve(ctx context.Context, kind, name, address string) error {
 	opts := naming.ServeOptions{Address: address, Nodes: strings.Split(os.Getenv("PCLUSTER_NS"), ","), Group: &naming.JoinOptions{}}
+	opts.Ready = func(map[string]python.URI) { log.Printf("%s: ready", name) }
 	if err := useTLS(&opts); err != nil {
 		return err
 	}

@@ -1,8 +1,7 @@
-"""A bank with a table under random faults and commands of its operator. "make soak-tables" runs it for long.
+"""A bank with a table under random faults and commands of its operator.
 
 Every acknowledged transfer takes effect once and has one event. One that raises halfway has neither.
 Only a restore may undo transfers, namely those after its backup.
-SOAK_STEPS selects steps by the names of their methods.
 """
 
 import collections
@@ -21,15 +20,13 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pyro_cluster as pc
 import pytest
-from pyro_cluster._settings._duration import parse_duration
 from table_model import Account
 from waiting import wait_until
 
 BOUND = 120
-DURATION = parse_duration(os.environ.get("SOAK_DURATION", "10s"))
-ACCOUNTS = int(os.environ.get("SOAK_ACCOUNTS", "5000"))
-SEED = int(os.environ.get("SOAK_SEED", "1")) or random.randrange(1 << 30)
-ONLY_STEPS = os.environ.get("SOAK_STEPS", "").split()
+DURATION = 10  # seconds of random faults
+ACCOUNTS = 5000
+SEED = 1
 
 TOPIC = "transfers"
 
@@ -192,7 +189,7 @@ class Faults:
         self._nodes, self._servers, self._bank, self._rng = nodes, servers, bank, rng
 
     def _wait(self):
-        time.sleep(self._rng.choice([0.1, 1, 7]) if DURATION > 60 else 0.5)
+        time.sleep(0.5)
 
     def kill_primary(self):
         self._servers.replace(self._bank.pid())
@@ -336,8 +333,7 @@ class Operator:
 
 
 def steps_of(actor):
-    names = [name for name in vars(type(actor)) if name[0] != "_"]
-    return [getattr(actor, name) for name in names if name in ONLY_STEPS or not ONLY_STEPS]
+    return [getattr(actor, name) for name in vars(type(actor)) if name[0] != "_"]
 
 
 @pytest.mark.faults
@@ -350,7 +346,6 @@ def test_no_transfer_is_lost_or_doubled(local_cluster, tmp_path, monkeypatch):
         taken[step.__name__] += 1
         step()
 
-    print("seed", SEED)
     with pc.connect(timeout=BOUND) as cluster, ThreadPoolExecutor(8) as pool, contextlib.ExitStack() as stack:
         cluster.create_topic(TOPIC)
         bank = cluster.proxy("bank", Bank)
@@ -359,20 +354,18 @@ def test_no_transfer_is_lost_or_doubled(local_cluster, tmp_path, monkeypatch):
         stack.callback(callers.stop)
         servers.replace()
         wait_until(lambda: "bank" in local_cluster.run("replicate", "list"))
-        for first in range(0, ACCOUNTS, 10_000):
-            bank.open(first, min(first + 10_000, ACCOUNTS))
+        bank.open(0, ACCOUNTS)
         callers.start(pool, rng)
 
         faults = Faults(local_cluster, servers, bank, rng)
         commands = steps_of(Operator(local_cluster, servers, bank, callers, rng))
         for command in rng.sample(commands, len(commands)):
             take(command)
-        # Commands are slow, so a short run has each of them only once.
-        steps = steps_of(faults) + commands if DURATION > 60 else steps_of(faults)
+        steps = steps_of(faults)
         end = time.monotonic() + DURATION
-        while steps and time.monotonic() < end:
+        while time.monotonic() < end:
             take(rng.choice(steps))
-            time.sleep(rng.random() * min(DURATION / 15, 4))
+            time.sleep(rng.random() * DURATION / 15)
         callers.await_progress()
         callers.stop()
         callers.join()

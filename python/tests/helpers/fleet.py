@@ -18,10 +18,14 @@ from pathlib import Path
 from waiting import wait_until
 
 PROGRAM = os.environ["PCLUSTER_PROGRAM"]
+TESTS = Path(__file__).parents[1]
 EXECUTABLES = {
     "pyro-cluster": [PROGRAM],
     "on-terminal": ["setsid", "--ctty", PROGRAM],
-    "python": [sys.executable, "-u", str(Path(__file__).with_name("resident.py"))],
+    "python": [sys.executable, "-u", str(TESTS / "security" / "resident.py")],
+    "soak-server": [sys.executable, "-u", str(TESTS / "soak" / "soak_servers.py")],
+    "soak-callers": [sys.executable, "-u", str(TESTS / "soak" / "soak_callers.py")],
+    "soak-callers-go": [str(Path(__file__).parents[3] / "bin" / "soak-callers")],
     "go": [str(Path(__file__).parents[3] / "bin" / "security-service")],
 }
 
@@ -92,10 +96,7 @@ class Fleet:
         }
 
     def open(self) -> None:
-        self.accept("ann", "joe", "old")
-        Path("ann.secret").write_text(self.secrets["ann"])
-        Path("app.secret").write_text(self.secrets["old"])
-        self.create_ca("pki")
+        self.create_credentials()
         self.create_ca("foreign")
         self.run("agent keygen signer")
         Path("replies").mkdir(0o700)
@@ -109,6 +110,12 @@ class Fleet:
         for process in self.processes.values():
             with process:
                 process.kill()
+
+    def create_credentials(self) -> None:
+        self.accept("ann", "joe", "old")
+        Path("ann.secret").write_text(self.secrets["ann"])
+        Path("app.secret").write_text(self.secrets["old"])
+        self.create_ca("pki")
 
     def create_ca(self, directory: str, node_uri: str = "pyro-cluster:node") -> None:
         self.run(f"tls init {directory}")
