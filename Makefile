@@ -16,7 +16,7 @@ VERSION ?= $(shell sed -n 's/^const Product = "\(.*\)"/\1/p' internal/versions/p
 FUZZTIME ?= 20s
 VALUES ?= 5000
 BENCHTIME ?= 1s
-DURATION ?= 30m
+SOAK_PROGRAM ?= $(CURDIR)/bin/pyro-cluster
 SEED ?= 0
 PROFILE ?= lan
 RELEASES ?= all
@@ -28,8 +28,14 @@ SIDE_BY_SIDE = $(MAKE) --no-print-directory -j 2
 
 ##@ Start
 
-.PHONY: help
-help: ## show this list
+COMMON_TARGETS = demo build test format lint docs-serve wheels image clean help-all
+
+.PHONY: help help-all
+help: ## show the common targets
+	@for target in $(COMMON_TARGETS); do \
+	  awk -F ':.*## ' -v target=$$target '$$1 == target {printf "  make %-11s %s\n", $$1, $$2}' $(MAKEFILE_LIST); \
+	done
+help-all: ## show all targets: slower tests, benchmarks and releases too
 	@awk -F ':.*## ' '/^##@ / {printf "\n%s\n", substr($$0, 5)} /^[a-z0-9-]+:.*## / {printf "  make %-17s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 .PHONY: demo
@@ -39,7 +45,7 @@ demo: ## clients keep calling while a server and the leader are killed
 	bin/demo -program bin/pyro-cluster -python $(PCLUSTER_PYTHON)
 
 .PHONY: build
-build: ## the program, as bin/pyro-cluster
+build: ## the binary, as bin/pyro-cluster
 	$(GO) build -ldflags '-X main.version=$(VERSION)' -o bin/pyro-cluster ./cmd/pyro-cluster
 
 # The race detector needs a C compiler; nothing else does.  By default it waits a second at the end of
@@ -53,6 +59,8 @@ PLAIN = not faults and not install and not releases and not postgres
 WITHOUT_DEV_PACKAGES = --ignore python/tests/releases/test_signatures.py --ignore python/tests/postgres
 # The race detector makes these ten times slower, and they have no goroutines.
 UNRACED = ./internal/repocheck ./loadtest/report
+# The gate tests these in a stage of their own, which keeps "make test" quick.
+EXTRAS = ./loadtest/... ./agents/... ./examples/... ./internal/cli/gen/... ./internal/node/monitor/truth
 # The suites that kill and pause processes for minutes.
 FAULTS = ./internal/e2e/chaos ./internal/e2e/agents
 # The tools that build releases, measure and deploy have modules of their own, with large dependencies.
@@ -63,11 +71,11 @@ SERIAL_TOOLS = ./deploy/k8s ./internal/release/...
 .PHONY: test quick-setup quick-go quick-python
 test: quick-go quick-python ## unit tests, clusters in one process, and the Python package with real nodes and stock Pyro5
 	@[ "$$(uname)" = Linux ] || scripts/linux-tests.sh
-	@echo 'Passed.  CONTRIBUTING.md says which of the slower tests a change needs.'
+	@echo 'Passed.  docs/development.md says which of the slower tests a change needs.'
 quick-setup:
 	@$(SIDE_BY_SIDE) build venv-test
 quick-go: quick-setup
-	scripts/in-memory.sh env $(GO) test -short $(TESTFLAGS) -p 4 $$(go list ./... | grep -v /internal/e2e)
+	scripts/in-memory.sh env $(GO) test -short $(TESTFLAGS) -p 4 $$(go list ./... | grep -v /internal/e2e | grep -vxF "$$(go list $(EXTRAS))")
 quick-python: quick-setup
 	scripts/in-memory.sh $(PYTEST) -n 3 -m '$(PLAIN) and not long' $(WITHOUT_DEV_PACKAGES)
 
@@ -105,7 +113,7 @@ cc:
 .PHONY: docs docs-serve
 docs: ## the manual as a site with search and the Python reference, in bin/site; a broken link is an error
 	scripts/mkdocs.sh build
-docs-serve: ## that site at http://localhost:8000/, rebuilt when a page changes
+docs-serve: ## the manual as a site at http://localhost:8000/, rebuilt when a page changes
 	scripts/mkdocs.sh serve --no-strict
 
 .PHONY: clean
@@ -122,8 +130,12 @@ STAGES = test-race test-long test-faults test-power test-stopping test-gray test
 before-release: ## all that .ci/run leaves out, one stage after the other (STAGES='test-faults api')
 	@.ci/run --keep-going $(STAGES)
 
+.PHONY: test-extras
+test-extras: quick-setup ## the quick Go tests of the load tester, the agents, the examples, the code generator and the status under faults
+	scripts/in-memory.sh env $(GO) test -short $(TESTFLAGS) -p 4 $$(go list ./... | grep -xF "$$(go list $(EXTRAS))")
+
 .PHONY: test-race race-core
-test-race: cc venv ## the Go tests of "make test" and the quick end-to-end suites, with the race detector
+test-race: cc venv ## the Go tests of "make test test-extras" and the quick end-to-end suites, with the race detector
 	$(RACE) scripts/in-memory.sh go test -short $(RACEFLAGS) -p 4 \
 	  $$(go list ./... | grep -vxF "$$(go list $(FAULTS) $(UNRACED) ./internal/e2e/releases ./internal/e2e/simulation)")
 # This leaves out the tools, the examples, and what mostly computes.  The suite of agents in FAULTS has the race detector.
@@ -159,12 +171,11 @@ first-day-on-macos: demo
 # These tests move gigabytes, fill limits of the state machine or simulate many runs, which takes the race detector minutes.
 LARGE_TESTS = ^Test(OverloadSparesRegistry|HistoryIsBounded|SessionsBounded|EventIDsAreBounded|CalibrateOutage|CalibrateHarmlessChanges|Calibrate(Recovery|Compare).*|Calibrate.*Mixes.*|RecoveryAmidSlowCalls|SearchWithFaultsStaysBelowCapacity)$$
 
-.PHONY: test-long long-large long-bulky long-unraced long-python
+.PHONY: test-long long-large long-unraced long-python
 test-long: cc venv long-large long-python ## the tests that "make test" shortens or leaves out, at their full size
 	$(RACE) scripts/test-long.sh Long $(RACEFLAGS) -skip '$(LARGE_TESTS)'
 	GOGC=400 scripts/test-long.sh Samples $(TESTFLAGS) # "make test-race" has a tenth of them under the race detector
 	$(GO) test $(TESTFLAGS) -run TestIdleConnections ./core # whose memory bound does not apply under the race detector
-long-bulky: long-large # the deprecated name of release 0.6
 long-large: venv
 	scripts/in-memory.sh env $(GO) test $(TESTFLAGS) -run '$(LARGE_TESTS)' ./cluster ./fsm ./loadtest ./loadtest/report
 long-unraced: venv
@@ -190,11 +201,14 @@ test-gray: venv ## how often each kind of client waits for a node that is half a
 test-events: venv ## what each kind of event client loses and doubles in each situation, Linux with iproute2 (EVENTS='-run TestEvents/cut -v')
 	scripts/in-memory.sh $(NAMESPACE) --net env $(GO) test -tags conformance -count=1 -timeout 20m -parallel 4 -run TestEvents ./internal/e2e/conformance -conformance.machines $(EVENTS)
 
-# Each mode has an address that is not loopback, because nodes trust loopback more.
-.PHONY: test-security
-test-security: build venv ## each procedure of docs/security.md while every kind of program runs, Linux with iproute2 (SECURITY='-k both')
+# Runs a command in a new network with addresses that are not loopback, because nodes trust loopback more.
+WITH_ADDRESSES = sh -ec 'ip link set lo up; for n in 1 2 3; do ip address add 192.0.2.$$n dev lo; done; exec "$$@"' -
+
+.PHONY: test-security security-service
+security-service:
 	$(GO) build -o bin/security-service ./internal/e2e/security
-	scripts/in-memory.sh $(NAMESPACE) --net sh -ec 'ip link set lo up; for n in 1 2 3; do ip address add 192.0.2.$$n dev lo; done; exec "$$@"' - \
+test-security: build venv security-service ## each procedure of docs/security.md while every kind of program runs, Linux with iproute2 (SECURITY='-k both')
+	scripts/in-memory.sh $(NAMESPACE) --net $(WITH_ADDRESSES) \
 	  $(PYTEST) -n 3 -o faulthandler_timeout=0 python/tests/security $(SECURITY)
 
 .PHONY: test-stalls
@@ -213,8 +227,7 @@ test-python-states:
 	@scripts/python.sh newest
 	.cache/python-newest/bin/python python/tests/state/between_pythons.py .cache/python-oldest/bin/python .cache/python-newest/bin/python
 
-.PHONY: test-slow-path test-general-way
-test-general-way: test-slow-path # the deprecated name of release 0.6
+.PHONY: test-slow-path
 test-slow-path: build venv ## the tests of Python's proxies and its simulation again, without the fast paths
 	scripts/in-memory.sh $(PYTEST) -m '$(PLAIN)' python/tests/client python/tests/simulation \
 	  --slow-path --ignore python/tests/client/test_fast_path.py --ignore python/tests/client/test_replicated_paths.py
@@ -377,7 +390,7 @@ test-suites: venv ## the test suites of Pyro5 and Pyro4 against a node, a Go ser
 .PHONY: simulate
 simulate: ## whole clusters under random faults in simulated time, a failure is kept in bin/simulate (DURATION=30m; SEED=n repeats the faults)
 	@$(GO) test -vet=off -c -o bin/simulation ./internal/e2e/simulation
-	@GOMAXPROCS=1 GOGC=400 scripts/in-memory.sh bin/simulation -test.run Simulation -simulate.duration $(DURATION) -simulate.seed $(SEED)
+	@GOMAXPROCS=1 GOGC=400 scripts/in-memory.sh bin/simulation -test.run Simulation -simulate.duration $(or $(DURATION),30m) -simulate.seed $(SEED)
 
 .PHONY: simulate-bugs
 simulate-bugs: ## put fixed bugs back, one at a time: the simulation must find each within two minutes (BUGS=late-snapshot)
@@ -387,11 +400,16 @@ simulate-bugs: ## put fixed bugs back, one at a time: the simulation must find e
 chaos: chaos-modules ## random faults on real processes and their network until a promise breaks, what the nodes print is in bin/chaos (DURATION=30m; SEED=n repeats a run; PROFILE=wan on a busy machine), Linux with iproute2 and FUSE
 	@mkdir -p bin/chaos
 	$(NAMESPACE) --net go test -count 1 -v -timeout 0 -run TestRandomFaults -artifacts -outputdir $(CURDIR)/bin/chaos ./internal/e2e/chaos \
-	  -chaos.machines -chaos.duration $(DURATION) -chaos.seed $(SEED) -chaos.profile $(PROFILE)
+	  -chaos.machines -chaos.duration $(or $(DURATION),30m) -chaos.seed $(SEED) -chaos.profile $(PROFILE)
 
-.PHONY: soak-tables
-soak-tables: build venv ## a ledger of 100,000 accounts in a pc.Table under random faults, ends, restores and rollbacks (DURATION=30m; SEED=n repeats them)
-	SOAK_DURATION=$(DURATION) SOAK_SEED=$(SEED) SOAK_ACCOUNTS=100000 $(PYTEST) -s -o faulthandler_timeout=0 python/tests/state/test_table_ledger.py
+# The namespace of processes ends all programs of the soak with it.  Its data is on a real disk.
+.PHONY: soak
+soak: build venv-test security-service ## a year of deployments and faults in each hour: nothing is lost or grows, Linux with iproute2 (DURATION=1h)
+	$(GO) build -o bin/soak-callers ./internal/e2e/soak
+	@rm -rf bin/soak && mkdir bin/soak
+	cd bin/soak && PCLUSTER_PROGRAM='$(SOAK_PROGRAM)' PYTHONPATH='$(CURDIR)/python/tests/helpers' \
+	  $(NAMESPACE) --net --pid --kill-child --mount-proc $(WITH_ADDRESSES) \
+	  $(PCLUSTER_PYTHON) -u ../../python/tests/soak/soak.py --duration $(or $(DURATION),1h) --seed $(SEED)
 
 .PHONY: test-agents
 test-agents: ## a thousand agents hop between five hosts that are killed and paused, a minute
@@ -406,7 +424,7 @@ test-packages: ## jobs of osBrain, gensim, HpBandSter, PyroLab and PyUtilib (Pyo
 RELEASED_IMAGE ?= localhost/pyro-cluster:released
 
 .PHONY: test-kube
-test-kube: image example-images ## the end-to-end test on the Kubernetes of KUBECONFIG, see CONTRIBUTING.md (STORY='-out story', IMAGE_LOAD=...)
+test-kube: image example-images ## the end-to-end test on the Kubernetes of KUBECONFIG, see docs/development.md (STORY='-out story', IMAGE_LOAD=...)
 	@go build -o bin/story ./deploy/k8s/e2e
 	@scripts/helm.sh
 	@scripts/released-chart.sh bin/released '$(RELEASED_IMAGE)' '$(ARCH)'

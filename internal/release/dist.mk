@@ -5,7 +5,7 @@
 WHEELS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64
 
 .PHONY: wheels
-wheels: venv ## the Python package with the program inside, as bin/*.whl (WHEELS=linux/amd64)
+wheels: venv ## the Python package with the binary inside, as bin/*.whl (WHEELS=linux/amd64)
 	@rm -f bin/*.whl
 	@set -e; for platform in $(WHEELS); do \
 	  GOOS=$${platform%/*} GOARCH=$${platform#*/} .venv/bin/python -m build --wheel --outdir bin; \

@@ -5,7 +5,7 @@
 // deadlines.  The callers count their outcomes, and the status must agree with those counts before,
 // during and after the fault.  A second test does the same for a consumer group and its workers.
 //
-// "make test" runs each fault once, and "make test-long" each fault with each kind of service.  For more:
+// "make test-extras" runs each fault once, and "make test-long" each fault with each kind of service.  For more:
 //
 //	go test ./internal/node/monitor/truth -seeds 500
 package truth
