@@ -68,6 +68,8 @@ plugins:
 nav:
   - Start:
       - Overview: README.md
+      - choosing.md
+      - correctness.md
       - concepts.md
       - install.md
       - glossary.md
@@ -168,3 +170,4 @@ nav:
           - loadtest-reference.md
           - loadtest-report.md
           - node-api.md
+      - development.md

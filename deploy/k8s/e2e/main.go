@@ -4,7 +4,7 @@
 // examples/kubernetes, and restores a backup.  Last it installs both charts with mTLS and an ACL.
 // It prints what callers noticed.  It exits with 1 if
 // a call failed in a planned step, or if a registration or a deposit was lost or doubled in any
-// step.  "make test-kube" runs it; CONTRIBUTING.md describes the setup.
+// step.  "make test-kube" runs it; docs/development.md describes the setup.
 package main
 
 import (
