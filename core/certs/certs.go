@@ -67,7 +67,12 @@ func Open(opts Options) (*Files, error) {
 		opts.Logger = slog.New(slog.DiscardHandler)
 	}
 	f := &Files{opts: opts}
-	if err := f.readLocked(); err != nil {
+	err := f.readLocked()
+	if err != nil && f.changedLocked() {
+		// Even an atomic rotation, as that of a mounted secret, can come between the certificate and its key.
+		err = f.readLocked()
+	}
+	if err != nil {
 		return nil, err
 	}
 	return f, nil
@@ -159,6 +164,7 @@ func (f *Files) readLocked() error {
 	if err != nil {
 		return err
 	}
+	f.seen = seen
 	// No session resumption: a resumed session would outlive the removal of its client's CA.
 	c := &tls.Config{MinVersion: tls.VersionTLS12, SessionTicketsDisabled: true}
 	if f.opts.Cert != "" {
@@ -184,7 +190,7 @@ func (f *Files) readLocked() error {
 		}
 		c.RootCAs, c.ClientCAs, c.ClientAuth = pool, pool, tls.RequireAndVerifyClientCert
 	}
-	f.seen, f.current, f.caCerts = seen, c, caCerts
+	f.current, f.caCerts = c, caCerts
 	return nil
 }
 

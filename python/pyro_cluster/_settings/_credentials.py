@@ -157,9 +157,9 @@ class Reloading(Generic[T]):
     def __call__(self) -> T:
         loaded = self._loaded
         try:
-            version = [(s.st_ino, s.st_mtime_ns, s.st_size) for s in map(os.stat, self._paths())]
+            version = self._version()
             if loaded is None or version != loaded[0]:
-                loaded = self._loaded = version, self._load()
+                loaded = self._loaded = self._load_one_version(version)
             self._logged_error = None
         except (OSError, ValueError) as error:
             if loaded is None:
@@ -169,3 +169,16 @@ class Reloading(Generic[T]):
                 self._logged_error = str(error)
                 log.warning("keeping the previous credentials: %s", error)
         return loaded[1]
+
+    def _version(self) -> object:
+        return [(s.st_ino, s.st_mtime_ns, s.st_size) for s in map(os.stat, self._paths())]
+
+    def _load_one_version(self, version: object) -> tuple[object, T]:
+        try:
+            return version, self._load()
+        except (OSError, ValueError):
+            # Even an atomic rotation, as that of a mounted secret, can come between the certificate and its key.
+            latest = self._version()
+            if latest == version:
+                raise
+        return latest, self._load()

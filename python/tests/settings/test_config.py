@@ -2,6 +2,7 @@ import contextlib
 import json
 import os
 import random
+import shutil
 import socket
 import ssl
 import subprocess
@@ -205,6 +206,25 @@ def test_a_connected_client_shows_its_renewed_certificate(connect, monkeypatch):
             wait_until(has_note)
             run("tls", "issue", "pki", "joe", "--days", "90", "--replace")
             wait_until(lambda: not has_note())
+
+
+def test_a_client_starts_while_its_key_is_replaced(monkeypatch):
+    use_certificate(monkeypatch)
+    load = ssl.SSLContext.load_cert_chain
+    loads = []
+
+    def load_during_rotation(context, cert, *args):
+        loads.append(cert)
+        if len(loads) == 1:
+            cert = shutil.copy(cert, "read-already.pem")
+            run("tls", "issue", "pki", "--for", "node", "n1", "--host", "127.0.0.1", "--replace")
+        load(context, cert, *args)
+
+    monkeypatch.setattr(ssl.SSLContext, "load_cert_chain", load_during_rotation)
+    with socket.socket() as no_node:
+        no_node.bind(("127.0.0.1", 0))
+        pc.connect(f"127.0.0.1:{no_node.getsockname()[1]}", lazy=True).close()
+    assert len(loads) == 2
 
 
 def use_certificate(monkeypatch):
