@@ -24,7 +24,6 @@ from soak_system import CALLERS, ELDER, SERVICES, System
 
 MONTH = 300  # seconds
 INSPECTION = 20  # seconds of a month that are left for its inspection
-CLIENTS_A_MONTH = 4170
 
 
 class Soak:
@@ -48,7 +47,7 @@ class Soak:
         self.footprints.append(soak_footprint.measure(self._system))
         Path("footprints.txt").write_text(soak_footprint.table(self.footprints))
         expect_none(soak_footprint.deleted_files(self.footprints[-1]))
-        self._await_clients(CLIENTS_A_MONTH * len(self.footprints))
+        self._await_clients(soak_footprint.CLIENTS_A_MONTH * len(self.footprints))
 
     def _await_clients(self, goal):
         """A slow machine takes longer for a month, and leaves nothing out."""
@@ -124,7 +123,7 @@ def main():
         print("NOT TESTED: whether the processes level off, which needs DURATION=1h or more")
         return
     expect_none(soak_footprint.growth(soak.footprints))
-    print("All processes have levelled off.")
+    print("All processes have levelled off, or stayed within their bounds.")
 
 
 if __name__ == "__main__":

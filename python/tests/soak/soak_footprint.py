@@ -4,7 +4,6 @@ import collections
 import contextlib
 import os
 import re
-import statistics
 import time
 from pathlib import Path
 
@@ -12,18 +11,22 @@ from fleet import NODES
 
 MIB = 1 << 20
 
-# A measure may rise by this much between the second and the last quarter of a run. Collectors, pools and compaction
-# cause that much noise.
+# Pools and compaction make every measure vary. Its late values may exceed its early peak by this much.
 TOLERANCES = {
-    "memory MiB": 8,
-    "open files": 8,
-    "threads": 6,
-    "goroutines": 40,
-    "disk MiB": 64,
+    "memory MiB": 3,
+    "open files": 5,
+    "threads": 5,
+    "goroutines": 20,
+    "disk MiB": 48,
     "files on disk": 20,
 }
-# The first quarter is the warm-up, and a median needs three values.
-MONTHS_FOR_A_TREND = 12
+MONTHS_FOR_A_TREND = 12  # A quarter of a shorter run has too few values to tell growth from chance.
+
+# These processes remember past clients, within the bound in docs/limits.md. The values are their shares of all clients.
+REMEMBERING = dict.fromkeys(NODES, 1) | dict.fromkeys(["bank-0", "bank-1", "vault-0", "vault-1"], 0.5)
+CLIENTS_A_MONTH = 4170
+CLIENTS_REMEMBERED = 100_000
+BYTES_PER_CLIENT = 1024
 
 
 def measure(system):
@@ -81,15 +84,21 @@ def deleted_files(footprint):
 
 
 def growth(footprints):
-    """Describe each measure that has not levelled off."""
-    quarter = len(footprints) // 4
+    """Describe each measure that stays higher throughout the last quarter than it ever was in the first half."""
+    half = len(footprints) // 2
+    last_quarter = len(footprints) * 3 // 4
+    months_between = last_quarter - half + 1
     findings = []
     for name, what in footprints[0]:
         series = [footprint[name, what] for footprint in footprints]
-        early = statistics.median(series[quarter : 2 * quarter])
-        late = statistics.median(series[-quarter:])
-        if late > early + TOLERANCES.get(what, 0):
-            findings.append(f"{name}: {what} rose from {early} to {late}")
+        early_peak = max(series[:half])
+        late_floor = min(series[last_quarter:])
+        allowed = TOLERANCES.get(what, 0)
+        if what == "memory MiB":
+            new_clients = REMEMBERING.get(name, 0) * CLIENTS_A_MONTH * months_between
+            allowed += min(new_clients, CLIENTS_REMEMBERED) * BYTES_PER_CLIENT / MIB
+        if late_floor > early_peak + allowed:
+            findings.append(f"{name}: {what} rose from at most {early_peak} to at least {late_floor}")
     return findings
 
 

@@ -1,4 +1,4 @@
-"""What happens to the system of the soak in one month."""
+"""What happens to the system of the soak in one month. The name of each step is its line in the final counts."""
 
 import collections
 import os
@@ -136,19 +136,25 @@ class Credentials:
 
     def introduce_new(self):
         system = self._system
-        shutil.rmtree("next", ignore_errors=True)
-        system.create_ca("next")
+        self._previous = Path("pki").resolve()
+        directory = f"pki.{uuid.uuid4()}"
+        system.create_ca(directory)
+        self._ca = Path(directory, "ca.pem").read_text()
+        both_cas = Path("pki/ca.pem").read_text() + self._ca
+        replace("pki/ca.pem", both_cas)
+        replace(f"{directory}/ca.pem", both_cas)
         system.secrets["new"] = new_secret("app")
-        replace("pki/ca.pem", Path("pki/ca.pem").read_text() + Path("next/ca.pem").read_text())
         system.accept("ann", "old", "new")
-        time.sleep(2)  # Handshakes that have begun with the old files must end first.
-        for owner in (*NODES, "app", "ann"):
-            for file in (f"{owner}.key", f"{owner}.pem"):
-                os.replace(f"next/{file}", f"pki/{file}")
+        time.sleep(3)  # Handshakes that have begun with the old files must end first.
+
+        # All files change at once, as in a secret that Kubernetes mounts.
+        os.symlink(directory, "link")
+        os.replace("link", "pki")
         replace("app.secret", system.secrets["new"])
 
     def revoke_old(self):
-        os.replace("next/ca.pem", "pki/ca.pem")
+        shutil.rmtree(self._previous)
+        replace("pki/ca.pem", self._ca)
         self._system.secrets["old"] = self._system.secrets["new"]
         self._system.accept("ann", "old")
 

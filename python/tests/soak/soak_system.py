@@ -45,6 +45,8 @@ class System(Fleet):
 
     def open(self):
         self.create_credentials()
+        os.rename("pki", "pki.first")
+        os.symlink("pki.first", "pki")
         Path("acl.yaml").write_text(ACL)
         self.start_nodes(*NODES)
         os.environ.update(self.client("ann", Change.ROUTED_TLS))
