@@ -159,7 +159,7 @@ func (s *Service) leaveIfEnded(ctx context.Context, name string, uri python.URI)
 // openFor makes sure that name is an object that a server can join with a token, and creates it if
 // necessary.
 func (s *Service) openFor(ctx context.Context, view *fsm.View, name string, uri python.URI) error {
-	g, isGroup := view.Group(name)
+	_, isGroup := view.Group(name)
 	if _, isEntry := view.Entry(name); isEntry {
 		return python.ValueError.New("%s is the registered name of a single object: remove it, or choose another name", name)
 	}
@@ -179,10 +179,8 @@ func (s *Service) openFor(ctx context.Context, view *fsm.View, name string, uri 
 		return python.PyroError.New("%v", err)
 	case !d.isOfPackage(name):
 		return python.ValueError.New(`%s was defined with "pyro-cluster replicate": end it, or choose another name`, name)
-	case len(g.Members) >= maxMembers && !slices.ContainsFunc(g.Members, func(m fsm.Member) bool { return isURI(m.URI, uri) }):
-		return python.ValueError.New("%s has %d members already, which is the limit", name, maxMembers)
 	}
-	return nil
+	return s.makeRoomFor(ctx, name, uri)
 }
 
 // memberReport is the result of the remote method "member".
