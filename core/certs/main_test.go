@@ -1,4 +1,4 @@
-package certs
+package certs_test
 
 import (
 	"testing"
