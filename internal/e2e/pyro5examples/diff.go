@@ -30,6 +30,9 @@ var (
 	dates          = replacing(`\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(\.\d+)?`, "DATE")
 	speeds         = replacing(`\d+(\.\d+)?( seconds| times| calls/sec)`, "N$2")
 	unserializable = replacing(`(UNSERIALIZABLE ERROR: ).*`, "$1")
+	// workerReports gives each report its own line.  Threads print them, and Python writes a text and
+	// its line end separately.
+	workerReports = replacing(`(reports work is done!)\n*`, "$1\n")
 	// traceback is the server's; its last line, the error, stays.  Python's names the lines of the
 	// server's script.
 	traceback = replacing(`(?m)^ \|  .*\n|^ \| Traceback .*\n`, "")

@@ -34,6 +34,10 @@ func TestCompare(t *testing.T) {
 		{"speeds", "that took 1.25 seconds (32000 calls/sec)", "that took 3 seconds (1 calls/sec)", []difference{speeds}, ""},
 		{"order", "b\na", "a\nb", []difference{sorted}, ""},
 		{
+			"reports at once", "1 reports work is done!2 reports work is done!\n\n", "1 reports work is done!\n2 reports work is done!\n",
+			[]difference{workerReports}, "",
+		},
+		{
 			"tracebacks of servers", " | Traceback (most recent call last):\n |   File x\n | ValueError: v\n", " |   File y\n | ValueError: v\n",
 			[]difference{traceback}, "",
 		},

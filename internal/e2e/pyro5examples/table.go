@@ -93,7 +93,7 @@ var examples = []example{
 	{name: "callback", inGo: true, play: func(s *stage) {
 		s.server("server.py").prints("example.callback")
 		s.client("client.py").prints("done!").ends(0)
-	}, differs: []difference{sorted}},
+	}, differs: []difference{workerReports, sorted}},
 	{name: "callback that fails", inGo: true, play: func(s *stage) {
 		server := s.server("server2.py")
 		server.prints("example.callback2")
