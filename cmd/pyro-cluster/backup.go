@@ -14,6 +14,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/cluster/backups"
+	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/text/numtext"
 )
@@ -87,13 +88,12 @@ func (g *globals) saveBackup(cmd *cobra.Command, path string, fetch fetchBackup)
 	}
 	defer c.Close()
 	for range backupTries {
-		begun := false
+		mayStartAgain := false
 		write := func(w io.Writer) error {
 			err := fetch(cmd.Context(), c, w)
-			if file, ok := w.(io.Seeker); ok {
-				at, _ := file.Seek(0, io.SeekCurrent)
-				begun = at > 0
-			}
+			_, isRegularFile := w.(io.Seeker)
+			_, hasTriedAllNodes := errors.AsType[*failover.CallError](err)
+			mayStartAgain = isRegularFile && !hasTriedAllNodes
 			return namingError(err, g.nodes)
 		}
 		if path == "-" {
@@ -101,7 +101,7 @@ func (g *globals) saveBackup(cmd *cobra.Command, path string, fetch fetchBackup)
 		} else {
 			info, err = backups.Save(path, write)
 		}
-		if code, _ := classify(err); !begun || code != exitUnreachable || cmd.Context().Err() != nil {
+		if code, _ := classify(err); !mayStartAgain || code != exitUnreachable || cmd.Context().Err() != nil {
 			break
 		}
 	}
