@@ -76,8 +76,9 @@ quick-setup:
 	@$(SIDE_BY_SIDE) build venv-test
 quick-go: quick-setup
 	scripts/in-memory.sh env $(GO) test -short $(TESTFLAGS) -p 4 $$(go list ./... | grep -v /internal/e2e | grep -vxF "$$(go list $(EXTRAS))")
+# These tests often wait for a server, so it takes four workers to keep two cores busy.
 quick-python: quick-setup
-	scripts/in-memory.sh $(PYTEST) -n 3 -m '$(PLAIN) and not long' $(WITHOUT_DEV_PACKAGES)
+	scripts/in-memory.sh $(PYTEST) -n 4 --dist worksteal -m '$(PLAIN) and not long' $(WITHOUT_DEV_PACKAGES)
 
 SOURCE_DIRS = $(filter-out bin/,$(wildcard */))
 
