@@ -83,6 +83,7 @@ class FastPath:
         is_atomic = False
         if self._is_leader:
             call._identity = client_of_leader(annotations)
+            call.caller = call._identity.name
             call._reads = member in dispatcher.reads
             is_atomic = (member, member) in dispatcher.atomic
         if dispatcher.guard and not dispatcher.guard.allows(call._identity, member):

@@ -68,7 +68,7 @@ class Till:
         context.response_annotations["NOTE"] = b"thanks"
         has_own_id = context.correlation_id.hex == call.id
         annotations = {key: bytes(value) for key, value in context.annotations.items()}
-        return repr((call._identity, call.time_left, has_own_id, context.msg_flags, annotations))
+        return repr((call.caller, call.time_left, has_own_id, context.msg_flags, annotations))
 
 
 @pc.typed
