@@ -29,7 +29,7 @@ from ._connection import Connection, reply_to
 from ._containment import contain
 from ._context import CURRENT, CallInfo
 from ._encoder import IMMUTABLE, BatchEncoder, Encoded, Encoder, copy_response_annotations
-from ._expose import Binder, Interface, Operation, Surround
+from ._expose import Interface, Operation, Surround
 from ._failures import exception_reply, failure, from_the_method, not_admitted, push_back, refusal, serializer_of
 from ._guard import Guard
 from ._iterators import Iterators
@@ -97,7 +97,7 @@ class Dispatcher:
         self.guard = guard
         self.cancels_abandoned, self._is_replicated = cancel_abandoned, replicated
         self.iterators = Iterators(self._log, guard)
-        self.name, self._interface, self._run = name, interface, run
+        self.name, self.interface, self._run = name, interface, run
         self._run_atomic = run_atomic if interface.atomic else None
         self.is_typed = bool(interface.signatures)
         self.atomic = interface.atomic
@@ -120,7 +120,7 @@ class Dispatcher:
             },
             name: extra,
         }
-        self.fast_methods = {} if cancel_abandoned else interface.binders()
+        self.fast_methods = set() if cancel_abandoned else {name for name in interface.methods if name[0] != "_"}
         """The methods that the fast path may call."""
 
     def serves(self, target: str) -> bool:
@@ -129,7 +129,7 @@ class Dispatcher:
     def metadata(self, target: str) -> dict[str, set[str]]:
         if not self.serves(target):
             raise errors.DaemonError("unknown object")
-        interface = self._interface if target == self.name else Interface({}, {})
+        interface = self.interface if target == self.name else Interface({}, {})
         return {
             "methods": {*interface.methods, *self._builtins[target]},
             "oneway": interface.oneway,
@@ -171,7 +171,7 @@ class Dispatcher:
                 call._member = None  # its calls are counted one by one
                 parts = None if oneway else BatchEncoder(serializer, connection, bool(self._interceptors))
                 result = self._batch(call, target, args, caller, request, parts)
-            elif oneway and method in self._interface.methods:
+            elif oneway and method in self.interface.methods:
                 call._member = None
                 self._spawn(lambda: self._subcall(call, None, "", request.size, target, method, args, kwargs, caller))
             else:
@@ -233,7 +233,7 @@ class Dispatcher:
         if target != self.name:
             raise AttributeError(f"{target} has no attribute {method!r}")
         try:
-            member, operation = self._interface.operation(method, args, kwargs, call._notes)
+            member, operation = self.interface.operation(method, args, kwargs, call._notes)
             call._member, call._reads = member, method in self.reads
             if self.guard:
                 self.guard.check(call._identity, member)
@@ -246,13 +246,13 @@ class Dispatcher:
             self._watch_caller(call, caller)
         is_atomic = (method, member) in self.atomic
         args = arguments(method, args)
-        return self.execute(call, member, lambda *_: operation, args, kwargs, caller, mid_batch, is_atomic)
+        return self.execute(call, member, operation, args, kwargs, caller, mid_batch, is_atomic)
 
     def execute(
         self,
         call: CallInfo,
         member: str,
-        bind: Binder,
+        operation: Operation,
         args: Any,
         kwargs: Any,
         caller: Caller,
@@ -264,11 +264,11 @@ class Dispatcher:
         try:
             if is_atomic and self._run_atomic:
                 surround = functools.partial(self._surround, member, args, kwargs, call._encoder)
-                result = self._run_atomic(bind(args, kwargs), surround)
+                result = self._run_atomic(operation, surround)
             elif self._interceptors:
-                result = self._intercept(member, args, kwargs, lambda: self._run(bind(args, kwargs)))
+                result = self._intercept(member, args, kwargs, lambda: self._run(operation))
             else:
-                result = self._run(bind(args, kwargs))
+                result = self._run(operation)
             if self.capacity.limit is not None and current_context.response_annotations:
                 copy_response_annotations()
             return result if type(result) in IMMUTABLE else frozen(result)

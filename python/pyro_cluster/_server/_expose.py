@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import functools
 import inspect
-import operator
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any, TypeAlias, TypeVar
@@ -24,9 +23,6 @@ T = TypeVar("T", bound=type)
 
 Operation: TypeAlias = Callable[[Any], Any]
 """A remote call with its arguments. It takes the object to run on, and returns the result."""
-
-Binder: TypeAlias = Callable[[Any, Any], Operation]
-"""Binds a method to its positional and keyword arguments."""
 
 Surround: TypeAlias = Callable[[Callable[[], Any]], Any]
 """Wraps the run of a method in the other steps that may fail the call: interceptors and encoding the result."""
@@ -135,10 +131,6 @@ class Interface:
     def oneway(self) -> set[str]:
         return {name for name, method in self.methods.items() if getattr(method, "_pyroOneway", False)}
 
-    def binders(self) -> dict[str, Binder]:
-        """Return a binder for each public method. It is equivalent to ``operation`` for a request without notes."""
-        return {name: _binder(name, self.signatures.get((name, name))) for name in self.methods if name[0] != "_"}
-
     def operation(self, method: str, args: Any, kwargs: Any, notes: Notes | None = None) -> tuple[str, Operation]:
         """Return the member that a request names, and what to do with it."""
         name = args[0] if method in ("__getattr__", "__setattr__") else method
@@ -153,13 +145,6 @@ class Interface:
         if Pyro5.server.is_private_attribute(name):
             raise AttributeError(f"attempt to access private attribute {name!r}")
         raise AttributeError(f"the object has no attribute {name!r}")
-
-
-def _binder(name: str, signature: Signature | None) -> Binder:
-    if signature is None:
-        return lambda args, kwargs: operator.methodcaller(name, *args, **kwargs)
-    serve = signature.serve
-    return lambda args, kwargs: lambda obj: serve(obj, args, kwargs, None)
 
 
 def _is_pydantic_class_method(served: type, name: str) -> bool:

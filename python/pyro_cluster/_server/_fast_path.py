@@ -77,8 +77,7 @@ class FastPath:
             return False
         sequence, correlation, milliseconds, call_id, may_push_back, annotations, requested = request
         target, member, args, kwargs = requested
-        bind = dispatcher.fast_methods.get(member)
-        if bind is None or target != dispatcher.name:
+        if member not in dispatcher.fast_methods or target != dispatcher.name:
             return False
         is_atomic = False
         if self._is_leader:
@@ -100,13 +99,14 @@ class FastPath:
         if call_id:
             call._id = call_id
 
+        _, operation = dispatcher.interface.operation(member, args, kwargs)
         connection.idle_since, connection.owes_reply = None, True
         dispatcher.activity.begin()
         try:
             outcome = OK
             try:
                 result = context.run(
-                    dispatcher.execute, call, member, bind, args, kwargs, connection, is_atomic=is_atomic
+                    dispatcher.execute, call, member, operation, args, kwargs, connection, is_atomic=is_atomic
                 )
                 has_changed_context = values["response_annotations"] or values["correlation_id"] is not correlation_id
                 reply = None if has_changed_context else _fast_messages.write_reply(sequence, correlation, result)
