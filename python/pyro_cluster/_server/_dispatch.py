@@ -33,7 +33,7 @@ from ._expose import Interface, Operation, Surround
 from ._failures import exception_reply, failure, from_the_method, not_admitted, push_back, refusal, serializer_of
 from ._guard import Guard
 from ._iterators import Iterators
-from ._request import enter
+from ._request import enter, part_of
 from ._runner import frozen
 from ._stats import EXCEPTION, NOT_EXECUTED, OK, SLOW, STATS, Totals
 
@@ -307,8 +307,8 @@ class Dispatcher:
 
     def _subcall(self, parent: CallInfo, encoder: Encoder | None, suffix: str, size: int, *request: Any) -> Any:
         """Run and count a call that has no reply of its own."""
-        call = CallInfo(parent._identity, time.monotonic(), parent._deadline, parent._id, suffix)
-        call._notes, call._encoder = parent._notes, encoder
+        call = part_of(parent, suffix)
+        call._encoder = encoder
         context, outcome = contextvars.Context(), OK
         context.run(CURRENT.set, call)
         try:

@@ -11,6 +11,7 @@ import contextvars
 import time
 import uuid
 
+from Pyro5.callcontext import current_context
 from Pyro5.protocol import FLAGS_CORR_ID
 from Pyro5.serializers import serializers_by_id
 
@@ -21,9 +22,9 @@ from .._codec._values import SERPENT
 from .._codec._wire import Message
 from .._io._ids import as_uuid, fresh_uuid
 from ._connection import FIRST_READ, Connection
-from ._context import CURRENT, CallInfo
+from ._context import CURRENT
 from ._dispatch import Dispatcher
-from ._request import client_of_leader, describe
+from ._request import begin
 from ._stats import OK, SLOW, STATS
 
 
@@ -55,21 +56,18 @@ class FastPath:
         ):
             # The client is still busy with the last reply, so these preparations do not delay it.
             own_id, own_uuid = fresh_uuid()
-            call = CallInfo(connection.identity, 0.0, 0.0, own_id)
-            call._encoder = self._encoder
             context = self._served_context.copy()
-            context.run(CURRENT.set, call)
 
             received = connection.unread or connection.receive(FIRST_READ)
             following = b""
             if self._is_leader:  # It sends a batch of requests at once.
                 received, following = _fast_messages.split_first(received)
             connection.unread = following
-            if not self._answer(received, call, own_uuid, context):
+            if not self._answer(received, own_id, own_uuid, context):
                 connection.unread = received + following
                 return
 
-    def _answer(self, received: bytes, call: CallInfo, correlation_id: uuid.UUID, context: contextvars.Context) -> bool:
+    def _answer(self, received: bytes, own_id: bytes, correlation_id: uuid.UUID, context: contextvars.Context) -> bool:
         """Answer the bytes if they are a fast-path request, and report whether they were."""
         dispatcher, connection = self._dispatcher, self._connection
         request = self._read(received, dispatcher.is_typed)
@@ -79,25 +77,22 @@ class FastPath:
         target, member, args, kwargs = requested
         if member not in dispatcher.fast_methods or target != dispatcher.name:
             return False
-        is_atomic = False
-        if self._is_leader:
-            call._identity = client_of_leader(annotations)
-            call.caller = call._identity.name
-            call._reads = member in dispatcher.reads
-            is_atomic = (member, member) in dispatcher.atomic
-        if dispatcher.guard and not dispatcher.guard.allows(call._identity, member):
-            return False
 
         if correlation:
             flags, correlation_id = FLAGS_CORR_ID, as_uuid(correlation)
         else:
-            flags, correlation = 0, call._id
-        values = describe(connection, sequence, flags, SERPENT, correlation_id, annotations)
-        call._began = began = time.monotonic()
-        call._deadline = deadline = began + milliseconds / 1000
-        call._member, call._permitted, call._may_push_back = member, True, may_push_back
-        if call_id:
-            call._id = call_id
+            flags, correlation = 0, own_id
+        timeout, call_id = milliseconds / 1000, call_id or own_id
+        call = begin(connection, sequence, flags, SERPENT, correlation_id, annotations, timeout, call_id, may_push_back)
+        if dispatcher.guard and not dispatcher.guard.allows(call._identity, member):
+            return False
+
+        call._member, call._permitted, call._encoder = member, True, self._encoder
+        is_atomic = False
+        if self._is_leader:
+            call._reads = member in dispatcher.reads
+            is_atomic = (member, member) in dispatcher.atomic
+        context.run(CURRENT.set, call)
 
         _, operation = dispatcher.interface.operation(member, args, kwargs)
         connection.idle_since, connection.owes_reply = None, True
@@ -108,6 +103,7 @@ class FastPath:
                 result = context.run(
                     dispatcher.execute, call, member, operation, args, kwargs, connection, is_atomic=is_atomic
                 )
+                values = current_context.__dict__
                 has_changed_context = values["response_annotations"] or values["correlation_id"] is not correlation_id
                 reply = None if has_changed_context else _fast_messages.write_reply(sequence, correlation, result)
                 if reply is None:
@@ -118,9 +114,10 @@ class FastPath:
                 outcome, reply = context.run(dispatcher.reply_to_error, Message(received), self._encoder, call, error)
 
             ended = time.monotonic()
-            if outcome is OK and ended - began <= SLOW and ended <= deadline:
+            seconds = ended - call._began
+            if outcome is OK and seconds <= SLOW and ended <= call._deadline:
                 call._has_ended = True
-                STATS.count_later(dispatcher.totals, target, member, ended - began, len(received), len(reply))
+                STATS.count_later(dispatcher.totals, target, member, seconds, len(received), len(reply))
             else:
                 dispatcher.count(call, outcome, len(received), len(reply), connection)
             connection.send_reply(reply)

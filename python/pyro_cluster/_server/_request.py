@@ -17,39 +17,18 @@ from ._connection import Connection
 from ._context import CallInfo, Identity
 
 
-def enter(connection: Connection, request: Message) -> CallInfo:
-    """Fill ``current_context`` for a request, and return its call.
-
-    Hop-by-hop annotations are removed, since stock proxies would forward them with nested calls.
-    """
-    now, deadline = time.monotonic(), math.inf
-    annotations, flags = request.annotations, request.flags
-    milliseconds = annotations.pop(_annotations.DEADLINE, b"")
-    if len(milliseconds) == 4 and not flags & FLAGS_ONEWAY:
-        deadline = now + int.from_bytes(milliseconds, "big") / 1000
-
-    identity = connection.identity if connection.credentials is None else client_of_leader(annotations)
-    own_id, correlation_id = fresh_uuid()
-    call = CallInfo(identity, now, deadline, own_id)
-    if flags & FLAGS_CORR_ID:
-        correlation_id = as_uuid(request.corr_id)
-    else:
-        request.corr_id = own_id
-    if annotations:
-        _take_annotations(call, annotations, connection.is_ours)
-    describe(connection, request.seq, flags, request.serializer_id, correlation_id, annotations)
-    return call
-
-
-def describe(
+def begin(
     connection: Connection,
     sequence: int,
     flags: int,
     serializer_id: int,
     correlation_id: uuid.UUID,
     annotations: dict[str, bytes],
-) -> dict[str, Any]:
-    """Fill this thread's ``current_context``, and return the dict that holds its attributes."""
+    timeout: float,
+    call_id: bytes,
+    may_push_back: bool,
+) -> CallInfo:
+    """Fill this thread's ``current_context`` from the parts of a request, and return its call. Both paths do so here."""
     values: dict[str, Any] = current_context.__dict__  # each access of an attribute would look it up again
     values["correlation_id"] = correlation_id
     values["client"] = connection
@@ -59,27 +38,62 @@ def describe(
     values["serializer_id"] = serializer_id
     values["annotations"] = annotations
     values["response_annotations"] = {}
-    return values
+
+    identity = connection.identity if connection.credentials is None else _client_of_leader(annotations)
+    now = time.monotonic()
+    call = CallInfo(identity, now, now + timeout, call_id)
+    call._may_push_back = may_push_back
+    return call
 
 
-def client_of_leader(annotations: dict[str, bytes]) -> Identity:
+def enter(connection: Connection, request: Message) -> CallInfo:
+    """Begin the call of any request.
+
+    Hop-by-hop annotations are removed, since stock proxies would forward them with nested calls.
+    """
+    annotations, flags = request.annotations, request.flags
+    timeout = math.inf
+    milliseconds = annotations.pop(_annotations.DEADLINE, b"")
+    if len(milliseconds) == 4 and not flags & FLAGS_ONEWAY:
+        timeout = int.from_bytes(milliseconds, "big") / 1000
+
+    own_id, correlation_id = fresh_uuid()
+    if flags & FLAGS_CORR_ID:
+        correlation_id = as_uuid(request.corr_id)
+    else:
+        request.corr_id = own_id
+
+    sent_id, may_push_back = _take_annotations(annotations, connection.is_ours) if annotations else (b"", False)
+    call_id = bytes(sent_id) if len(sent_id) == 16 else own_id
+    serializer_id = request.serializer_id
+    return begin(
+        connection, request.seq, flags, serializer_id, correlation_id, annotations, timeout, call_id, may_push_back
+    )
+
+
+def part_of(request: CallInfo, suffix: str) -> CallInfo:
+    """Return a call that shares its request's context but has no reply: one of a batch, or a one-way call."""
+    call = CallInfo(request._identity, time.monotonic(), request._deadline, request._id, suffix)
+    call._notes = request._notes
+    return call
+
+
+def _client_of_leader(annotations: dict[str, bytes]) -> Identity:
     """Return the client on whose behalf the leader calls a replica. Leaders of earlier releases name no client."""
     who = bytes(annotations.pop(_annotations.CALLER, b""))
     return Identity(who[1:].decode(errors="replace") or None, who[:1] == b"L", token=True, certificate=True)
 
 
-def _take_annotations(call: CallInfo, annotations: dict[str, bytes], is_ours: bool) -> None:
-    """Move the hop-by-hop annotations into the call.
+def _take_annotations(annotations: dict[str, bytes], is_ours: bool) -> tuple[bytes, bool]:
+    """Remove the hop-by-hop annotations. Return the call id, if there is one, and whether pushback is allowed.
 
-    A stock proxy's annotations are dropped, since it may merely be forwarding those of its own caller.
+    A stock proxy's annotations are ignored, since it may merely be forwarding those of its own caller.
     """
     call_id = annotations.pop(_annotations.CALL_ID, b"")
     may_push_back = annotations.pop(_annotations.PUSHBACK, None) is not None
     annotations.pop(_annotations.IDEMPOTENCY_KEY, None)
     annotations.pop(_annotations.REPLY_CACHE_ID, None)
     if is_ours:
-        call._may_push_back = may_push_back
-        if len(call_id) == 16:
-            call._id = bytes(call_id)
-    else:
-        annotations.pop(_annotations.SHOWN_RESULT, None)
+        return call_id, may_push_back
+    annotations.pop(_annotations.SHOWN_RESULT, None)
+    return b"", False
