@@ -244,7 +244,7 @@ class Daemon:
                 finally:
                     connection.end_drain_notices()
                     self._connections.discard(connection)
-                    self._iterators.detach(connection)
+                    self._release_iterators(connection)
         except ssl.SSLError as error:
             is_hang_up = end == "closed" and isinstance(error, ssl.SSLEOFError | ssl.SSLZeroReturnError)
             log.log(logging.DEBUG if is_hang_up else logging.WARNING, "TLS with %s: %s", peer, error)
@@ -252,6 +252,18 @@ class Daemon:
             log.debug("connection from %s ended: %s", peer, error)
         finally:
             STATS.count_connection(end, plain)
+
+    def _release_iterators(self, connection: Connection) -> None:
+        """Deal with the iterators of a connection that has ended, in the thread that has run their steps."""
+        may_resume = not connection.packs  # This package never reads on after it has lost a connection.
+        if may_resume:
+            self._iterators.detach(connection)
+        elif connection in self._iterators.readers():
+            self._activity.begin()  # A drain must wait for the cleanup, or the process could exit in the midst of it.
+            try:
+                self._iterators.close_those_of(connection)
+            finally:
+                self._activity.end()
 
     def _open(self, sock: socket.socket, peer: object) -> Connection:
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, True)  # nodes send several requests at once

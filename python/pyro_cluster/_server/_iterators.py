@@ -95,6 +95,11 @@ class Iterators:
         for key in self._open.copy():
             self.close(key)
 
+    def close_those_of(self, reader: Connection) -> None:
+        for key, entry in self._open.copy().items():
+            if entry.reader is reader:
+                self.close(key)
+
     def readers(self) -> set[Connection]:
         return {reader for entry in self._open.copy().values() if (reader := entry.reader)}
 
