@@ -86,7 +86,8 @@ class CallInfo:
     def time_left(self) -> float | None:
         """Seconds that the caller still waits, or None if the server does not know the deadline.
 
-        It is 0 once the deadline has passed. It is None for direct stock calls, one-way calls and replicated objects.
+        It is 0 once the deadline has passed. It is None for direct stock calls, one-way calls and replicated objects,
+        and in the body of a generator.
         """
         return None if self._deadline == math.inf else max(self._deadline - time.monotonic(), 0.0)
 

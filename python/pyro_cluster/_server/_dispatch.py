@@ -116,7 +116,7 @@ class Dispatcher:
                 "info": lambda: f"{core.DAEMON_NAME} of pyro-cluster, serving {name}",
                 "get_metadata": lambda objectId: self.metadata(objectId),
                 "get_next_stream_item": self.iterators.next,
-                "close_stream": self.iterators.close,
+                "close_stream": lambda streamId: self.iterators.close(streamId, by_request=True),
             },
             name: extra,
         }

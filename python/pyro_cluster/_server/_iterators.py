@@ -16,9 +16,10 @@ from Pyro5.callcontext import current_context
 
 from ._connection import Connection
 from ._containment import contain
-from ._context import CURRENT, CallInfo
+from ._context import CURRENT
 from ._guard import Guard
 from ._reactor import REACTOR
+from ._resumption import AnsweredCall, Resumed
 from ._runner import ReaderGone
 
 _EXPIRY_INTERVAL = 1.0
@@ -29,25 +30,10 @@ class _Open:
     items: Iterator[Any]
     # All steps run in the call's context, so that a generator can reset the variables that it has set.
     context: contextvars.Context
+    answered: AnsweredCall
     reader: Connection | None
     expires: float
     lingers_until: float = math.inf
-
-
-class _Resumed:
-    """Makes ``current_call()`` work in an iterator's code, although the call has been answered.
-
-    It is a class, since ``contextlib.contextmanager`` sets ``__traceback__``, which a frozen exception refuses.
-    """
-
-    def __init__(self, call: CallInfo) -> None:
-        self._call, self._had_ended = call, call._has_ended
-
-    def __enter__(self) -> None:
-        self._call._has_ended = False
-
-    def __exit__(self, *exc_info: object) -> None:
-        self._call._has_ended = self._had_ended
 
 
 class Iterators:
@@ -60,7 +46,7 @@ class Iterators:
     def add(self, items: Iterator[Any], reader: Connection, context: contextvars.Context) -> str:
         key, lifetime = str(uuid.uuid4()), config.ITER_STREAM_LIFETIME
         expires = time.monotonic() + lifetime if lifetime > 0 else math.inf
-        self._open[key] = _Open(items, context, reader, expires)
+        self._open[key] = _Open(items, context, AnsweredCall(context[CURRENT]), reader, expires)
         REACTOR.call_later(_EXPIRY_INTERVAL, self._expire)
         return key
 
@@ -75,19 +61,19 @@ class Iterators:
         try:
             if self._guard:
                 self._guard.check(step._identity, str(call._member))
-            with _Resumed(call):
+            with Resumed(entry.answered, by_request=True):
                 return entry.context.run(contain, next, entry.items)
         except Exception as error:
             if not isinstance(error, StopIteration | ReaderGone):
                 step._member, step._permitted = call._member, True  # counts as an exception of the method
                 self._on_error(str(call._member), error)
-            self.close(streamId)
+            self.close(streamId, by_request=True)
             raise
 
-    def close(self, streamId: str) -> None:
+    def close(self, streamId: str, by_request: bool = False) -> None:
         """Drop the iterator. That runs the cleanup code of a generator, which may block."""
         if entry := self._open.pop(streamId, None):
-            with _Resumed(entry.context[CURRENT]), contextlib.suppress(RuntimeError):  # a step is in progress
+            with Resumed(entry.answered, by_request), contextlib.suppress(RuntimeError):  # a step is in progress
                 entry.context.run(setattr, entry, "items", iter(()))
 
     def close_all(self) -> None:
