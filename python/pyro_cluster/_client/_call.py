@@ -30,8 +30,8 @@ TIMEOUT = "timeout"  # the code of a call whose time has run out
 OUTER_DEADLINE = contextvars.ContextVar[Callable[[], float] | None]("pyro_cluster.outer_deadline", default=None)
 """Set in a served call that passes its deadline on to the calls that it makes through proxies."""
 
-IN_SERVED_CALL = contextvars.ContextVar("pyro_cluster.in_served_call", default=False)
-"""Set in every served call."""
+BLOCKS_OTHER_CALLS = contextvars.ContextVar("pyro_cluster.blocks_other_calls", default=False)
+"""Set in a served call for which others may have to wait: its server is replicated, or has ``max_concurrency``."""
 
 _CYCLE_HINT = "A served method has made this call: look for objects that call each other in a cycle"
 
@@ -81,7 +81,7 @@ class Call:
     deadline = math.inf
     outer_deadline = math.inf
     """The deadline inherited from the served call that makes this call. It is set only if it shortens ``deadline``."""
-    is_nested = False
+    may_be_cycle = False
     """Whether a served method calls another object, which may in turn be waiting for that method."""
     key: Key | None = None
     id = b""
@@ -168,7 +168,7 @@ class Call:
     def failure(self, target: str, reason: str, code: str | None = None) -> Exception:
         """Return the exception for a call that ends without a result."""
         details = "".join(f"; {location}: {str(error) or repr(error)}" for location, error in self.errors.items())
-        if self.is_nested and code in (TIMEOUT, Code.OVERLOADED):
+        if self.may_be_cycle and code in (TIMEOUT, Code.OVERLOADED):
             details += f". {_CYCLE_HINT}"
         failure: NotExecuted | OutcomeUnknown
         if self.maybe_ran:

@@ -15,7 +15,7 @@ from typing import Any
 from .._codec import _annotations
 from .._interceptor import Interception, Invocation, arguments
 from .._io._process import notice_fork
-from ._call import DESCRIBE, IN_SERVED_CALL, OUTER_DEADLINE, Call
+from ._call import BLOCKS_OTHER_CALLS, DESCRIBE, OUTER_DEADLINE, Call
 from ._connect import join_session
 from ._fast_path import first_attempt
 from ._group import Group
@@ -44,7 +44,7 @@ async def _call(group: Group, call: Call) -> Any:
     group.used = call.started = now = time.monotonic()
     group.calls += 1
     call.deadline = now + call.timeout
-    if IN_SERVED_CALL.get():
+    if BLOCKS_OTHER_CALLS.get() or OUTER_DEADLINE.get():
         _nest(group, call)
 
     slots = group.slots
@@ -86,7 +86,7 @@ def _nest(group: Group, call: Call) -> None:
         return  # Calls to the nodes are exempt, so that a cancelled method can still release its locks.
     if outer_deadline := OUTER_DEADLINE.get():
         call.nest(group.name, outer_deadline())
-    call.is_nested = True
+    call.may_be_cycle = BLOCKS_OTHER_CALLS.get()
 
 
 def _finish(group: Group, call: Call) -> None:

@@ -16,7 +16,7 @@ from typing import Any
 from Pyro5 import client, config, core, errors, protocol
 from Pyro5.callcontext import current_context
 
-from .._client._call import IN_SERVED_CALL
+from .._client._call import BLOCKS_OTHER_CALLS
 from .._codec import _annotations, _packed
 from .._codec._encoding import ServerCodec
 from .._contract import Contract, contract_of
@@ -105,6 +105,7 @@ class Dispatcher:
             name for name, method in interface.methods.items() if contract_of(method) is Contract.READ_ONLY
         }
         self.capacity = capacity or Capacity(None)
+        self.limits_concurrency = replicated or self.capacity.limit is not None
         self._interceptors = interceptors
         self._oneway = threading.Semaphore(max_oneway)
         self._log_lock = threading.Lock()
@@ -241,7 +242,7 @@ class Dispatcher:
             self.totals.rejected.add(class_name(error))
             raise
         call._permitted = True
-        IN_SERVED_CALL.set(True)
+        BLOCKS_OTHER_CALLS.set(self.limits_concurrency)
         if self.cancels_abandoned:
             self._watch_caller(call, caller)
         is_atomic = (method, member) in self.atomic

@@ -15,7 +15,7 @@ from Pyro5.callcontext import current_context
 from Pyro5.protocol import FLAGS_CORR_ID
 from Pyro5.serializers import serializers_by_id
 
-from .._client._call import IN_SERVED_CALL
+from .._client._call import BLOCKS_OTHER_CALLS
 from .._codec import _fast_messages
 from .._codec._encoding import ServerCodec
 from .._codec._values import SERPENT
@@ -46,7 +46,7 @@ class FastPath:
         codec = ServerCodec.for_packed_call(serializers_by_id[SERPENT], dispatcher.is_typed)
         self._encoder = dispatcher.encoder(codec, connection)
         self._served_context = contextvars.Context()
-        self._served_context.run(IN_SERVED_CALL.set, True)
+        self._served_context.run(BLOCKS_OTHER_CALLS.set, dispatcher.limits_concurrency)
 
     def answer_while_eligible(self) -> None:
         """Answer requests until one needs the slow path, and leave that request in the connection's buffer."""

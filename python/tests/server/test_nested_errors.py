@@ -119,6 +119,22 @@ def test_a_nested_call_that_times_out_mentions_cycles(shared_cluster, monkeypatc
             cluster.proxy(bank).visit([stock, bank])
 
 
+@pytest.mark.parametrize("cancel_abandoned", [False, True])
+def test_a_server_that_no_cycle_can_block_does_not_mention_cycles(shared_cluster, cancel_abandoned):
+    class Front:
+        def report(self):
+            TROUBLES["dead server"](cluster)
+
+    with (
+        pc.connect(shared_cluster.address, timeout=60) as cluster,
+        pc.Server(uuid.uuid4().hex, Front(), cluster=cluster, cancel_abandoned=cancel_abandoned) as server,
+    ):
+        for _ in range(2):
+            with pytest.raises(pc.PyroError, match="no reply within its timeout") as raised:
+                cluster.proxy(server.name).report()
+            assert "cycle" not in str(raised.value)
+
+
 def test_a_call_of_a_client_that_times_out_does_not_mention_cycles(shared_cluster):
     with pc.connect(shared_cluster.address) as cluster, pytest.raises(pc.NotExecuted) as raised:
         TROUBLES["dead server"](cluster)
