@@ -90,9 +90,10 @@ func (all *objects) enter(ctx context.Context, name string) (*object, error) {
 		if len(all.open) >= maxObjects && !all.dropOldestLocked() {
 			return nil, &refusal{http.StatusServiceUnavailable, "calls of too many objects are in flight: try again"}
 		}
-		o = &object{objectKey: key, opts: all.opts.Proxy, asking: make(chan struct{}, 1)}
 		opts := all.opts
 		opts.Proxy.ServerToken = token
+		// The details come from Pyro.Daemon.  A node admits that connection only with the token, and without calledAs.
+		o = &object{objectKey: key, opts: opts.Proxy, asking: make(chan struct{}, 1)}
 		opts.Proxy.ConnectAnnotations = core.Annotations{calledAs: []byte(name)}
 		o.Proxy = failover.New(name, registry{all.names, &o.gone}, opts)
 		o.timer = time.AfterFunc(idleTimeout, func() { all.closeIdle(o) })
