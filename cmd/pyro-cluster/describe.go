@@ -63,6 +63,13 @@ type described struct {
 	details *expose.Details // nil if the server provides none
 }
 
+// isReplicated reports whether a node has answered for a replicated Python object.  The only other
+// servers that take numbered calls are written in Go, and those provide details.
+func (d *described) isReplicated() bool {
+	isNumbered := func(method string) bool { return d.meta.Contracts[method] == expose.Numbered }
+	return d.details == nil && slices.ContainsFunc(d.meta.Methods, isNumbered)
+}
+
 // describe asks the first server of ref that answers.
 func (g *globals) describe(ctx context.Context, ref python.Reference, f *callFlags) (*described, error) {
 	target, err := f.target(ctx, g, ref)
@@ -115,8 +122,14 @@ func (d *described) methods() []methodRow {
 			rows[i].Signature, rows[i].Doc = d.details.Methods[name], strings.TrimSpace(d.details.Docs[name])
 		}
 	}
+	if d.isReplicated() {
+		return slices.DeleteFunc(rows, methodRow.transfersState)
+	}
 	return rows
 }
+
+// transfersState reports whether this is a method of a replica that only the nodes may call.
+func (m methodRow) transfersState() bool { return m.Name == "pc_get_state" || m.Name == "pc_set_state" }
 
 func (d *described) value() any {
 	v := struct {
@@ -135,7 +148,9 @@ func (d *described) value() any {
 // write prints methods as people know them from Python's help().
 func (d *described) write(w io.Writer) {
 	from := d.uri.String()
-	if d.members > 1 {
+	if d.isReplicated() {
+		from += ", a replicated object"
+	} else if d.members > 1 {
 		from += fmt.Sprintf(", one of %d servers", d.members)
 	}
 	class := ""
