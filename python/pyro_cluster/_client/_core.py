@@ -160,6 +160,8 @@ class Client:
         """Return the group for a name or a PYRO URI. Proxies with the same arguments share it."""
         if not isinstance(name, (str, URI)):
             raise TypeError(f"want the name or the URI of an object, got {name!r}")
+        if isinstance(name, str):
+            name = str.__str__(name)  # For a member of a (str, Enum), str() would give its name and not its value.
         serializer = serializer or Pyro5.config.SERIALIZER
         handshake = copy.deepcopy(handshake)  # the caller may change it for the next user
         # The key has the serialized handshake, because a repr may hide the credentials.

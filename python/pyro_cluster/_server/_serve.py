@@ -346,7 +346,8 @@ class Server:
                 validate=self._replica.admit if self._replica else lambda _: None,
             )
             stack.callback(daemon.close)
-            self.uri = f"PYRO:{self.name}@{address.location(daemon.port)}"
+            object_id = str.__str__(self.name)  # A member of a (str, Enum) would be formatted by its name.
+            self.uri = f"PYRO:{object_id}@{address.location(daemon.port)}"
             interval = options.ttl / 3
             health = None
             if options.health is not None:

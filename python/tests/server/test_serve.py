@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import dataclasses
+import enum
 import http.client
 import os
 import signal
@@ -93,6 +94,26 @@ def test_plain_class_serves_stock_clients(shared_cluster):
         with pytest.raises(AttributeError):
             shop._pyroInvoke("_private", (), {})
     assert not hasattr(Shop.echo, "_pyroExposed")
+
+
+class Name(str, enum.Enum):
+    GROUP = "enum.group"
+    REPLICATED = "enum.replicated"
+
+
+class Till:
+    def total(self):
+        return 1
+
+
+@pytest.mark.parametrize("name", Name)
+def test_a_name_may_be_the_member_of_an_enum(shared_cluster, name):
+    with (
+        pc.connect(shared_cluster.address, timeout=60) as cluster,
+        pc.Server(name, Till(), cluster=cluster, replicated=name is Name.REPLICATED) as server,
+    ):
+        assert server.uri.startswith(f"PYRO:{name.value}@")
+        assert cluster.proxy(name).total() == cluster.proxy(name.value).total() == 1
 
 
 def test_class_with_expose_keeps_its_other_methods_local():
