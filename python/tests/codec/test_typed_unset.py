@@ -286,3 +286,23 @@ def test_ids_stay_with_records_that_validation_changes_and_reorders(service):
     hint = Annotated[list[Guest], pydantic.AfterValidator(lambda guests: guests[::-1])]
     guests = [Guest.model_construct(name=name) for name in ("Ann", "Bo")]
     assert {each.name: each.id for each in service.argument(hint, guests)} == {"ann": guests[0].id, "bo": guests[1].id}
+
+
+@pytest.mark.parametrize(
+    ("hint", "factory"), [(uuid.UUID, uuid.uuid4), (dt.timedelta, lambda: dt.timedelta(seconds=uuid.uuid4().time_low))]
+)
+def test_a_strict_model_below_a_validator_keeps_its_generated_value(service, hint, factory):
+    class Line(BaseModel, strict=True):
+        key: hint = Field(default_factory=factory)
+
+    class Cart(BaseModel):
+        lines: Annotated[list[Line], pydantic.BeforeValidator(lambda lines: lines)]
+
+        def model_post_init(self, context):
+            assert len({line.key for line in self.lines}) == len(self.lines), "a key is used twice"
+
+    cart = Cart(lines=[Line()])
+    got = service.argument(Cart, cart)
+    assert (got, got.lines[0].model_fields_set) == (cart, set())
+    cart.lines *= 2
+    pytest.raises(TypeError, service.argument, Cart, cart, with_class=False)

@@ -14,7 +14,8 @@ one. No attempt omits any other value and then restores it unchecked.
 
 WITHOUT_GENERATED would also pass two records with the same id that a validator has refused, since it sees new ids. So it
 counts only if CONTROL fails, which is CONVERTING with new values from the factories. If that succeeds, the validators
-do not mind that those fields are set, and have refused the sender's values.
+do not mind that those fields are set, and have refused either the sender's values or only their wire form. So LOADED
+decides, which has the sender's values as objects, just as CONTROL had the new ones.
 """
 
 from __future__ import annotations
@@ -34,6 +35,8 @@ class Attempt:
     """Whether a value from a factory is omitted even if a validator could derive something from it."""
     is_control: bool = False
     """Whether a value from a factory is replaced by a new one. The result is then of no use."""
+    loads_generated: bool = False
+    """Whether a value from a factory gets its hinted class even below a validator that reads the input."""
 
 
 FIRST = Attempt()
@@ -41,3 +44,4 @@ CONVERTING = Attempt(converts_everything=True, omits_all_defaults=True)
 WITHOUT_GENERATED = Attempt(converts_everything=True, omits_all_defaults=True, omits_generated=True)
 LAX = Attempt(is_lax=True)
 CONTROL = dataclasses.replace(CONVERTING, is_control=True)
+LOADED = dataclasses.replace(CONVERTING, loads_generated=True)

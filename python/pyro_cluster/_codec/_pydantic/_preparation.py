@@ -198,7 +198,9 @@ class Preparation:
             prepared = self._prepare_parts(model, given)
         finally:
             self._wants_conversions, self._is_in_strict_model = before
-        return prepared | self._unset.fresh_values(model, data) if self._attempt.is_control else prepared
+        if self._attempt.is_control or self._attempt.loads_generated:
+            return prepared | self._unset.generated_values(model, data)
+        return prepared
 
     def _added_fields(self, model: Model, data: dict[str, Any]) -> set[str]:
         """Return the fields that only the sender's version of a model has, and that must not be refused as extra."""

@@ -108,18 +108,24 @@ class UnsetFields:
         self.must_restore |= some_count_as_set or bool(self._plans)
         return omitted
 
-    def fresh_values(self, model: Model, data: dict[str, Any]) -> dict[str, Any]:
-        """Return new values in place of those from the sender's factories, for the attempt CONTROL.
+    def generated_values(self, model: Model, data: dict[str, Any]) -> dict[str, Any]:
+        """Return objects for the data from the sender's factories: the sender's own for LOADED, new ones for CONTROL.
 
         A field with validators of its own keeps its value, since pydantic does not apply those to a default.
         """
         unset = self._notes.unset(data) or ()
         fields = [field for field in model.fields if field.name in unset and field.key in data and not field.runs_code]
         return {
-            field.key: field.factory()
+            field.key: self._generated_value(field, data)
             for field in fields
             if field.factory and field.origin_of(data[field.key], self._reading) is Origin.FACTORY
         }
+
+    def _generated_value(self, field: ModelField, data: dict[str, Any]) -> Any:
+        if self._attempt.loads_generated:
+            return field.load_unvalidated(data[field.key], self._reading)
+        assert field.factory
+        return field.factory()
 
     def _may_omit_default(self, field: ModelField, is_preloaded: Predicate) -> bool:
         if self._attempt.omits_all_defaults or not field.default_needs_validation:

@@ -16,7 +16,7 @@ from .._shapes._plain import FOR_HTTP, SCALARS, in_lists_and_seconds, is_model_c
 from .._shapes._records import Record
 from .._shapes._shape import Fits, Mismatch, Reading, Role, Shape, Wrapper, Writing
 from .._shapes._unions import Union
-from ._attempts import CONTROL, CONVERTING, FIRST, LAX, WITHOUT_GENERATED, Attempt
+from ._attempts import CONTROL, CONVERTING, FIRST, LAX, LOADED, WITHOUT_GENERATED, Attempt
 from ._cutting import copied
 from ._fields import check_version
 from ._masks import has_json_serializer
@@ -176,9 +176,12 @@ class Validated(Wrapper):
                     return run(LAX)
             raise explained(first_error) from None
 
-        if reading.notes.has_unset_fields and _succeeds(lambda: run(CONTROL, may_recreate=False)):
-            raise explained(first_error)
-        return value
+        generated_may_be_set = reading.notes.has_unset_fields and _succeeds(lambda: run(CONTROL, may_recreate=False))
+        if not generated_may_be_set:
+            return value
+        with contextlib.suppress(Exception):
+            return run(LOADED)
+        raise explained(first_error)
 
     def _is_too_strict(self, faults: list[Any]) -> bool:
         """Report whether strictness may have refused data that its sender could not have written otherwise.
