@@ -306,3 +306,19 @@ def test_a_strict_model_below_a_validator_keeps_its_generated_value(service, hin
     assert (got, got.lines[0].model_fields_set) == (cart, set())
     cart.lines *= 2
     pytest.raises(TypeError, service.argument, Cart, cart, with_class=False)
+
+
+class Booking(BaseModel):
+    start: dt.date
+    end: dt.date = Field(default_factory=lambda fields: fields["start"] + dt.timedelta(days=7))
+
+    def model_post_init(self, context):
+        assert self.start < self.end, "it ends before it starts"
+
+
+def test_the_model_checks_a_default_that_is_derived_from_other_fields(service):
+    booking = Booking(start=dt.date(2027, 1, 1))
+    booking.start = dt.date(2027, 1, 3)
+    assert service.argument(Booking, booking) == booking
+    booking.start = dt.date(2027, 3, 1)
+    pytest.raises(TypeError, service.argument, Booking, booking).match("ends before it starts")

@@ -32,6 +32,9 @@ from ._serializing import DUMPER
 
 Predicate = abc.Callable[[Shape], bool]
 
+NewValues = dict[tuple[int, str], Any]
+"""What the receiver's factories have made for omitted fields, by the id() of a model's data and the field's name."""
+
 
 class NotRecreated(Exception):
     """pydantic has not made the sender's value for a field that was omitted in the hope that it would."""
@@ -44,6 +47,7 @@ class _Plan:
     model: Model
     restored: list[tuple[ModelField, Origin]]
     """The fields that must have the sender's value afterwards."""
+    omitted: list[ModelField]
 
 
 class UnsetFields:
@@ -53,12 +57,15 @@ class UnsetFields:
     If ``may_recreate``, such a field is omitted, and the attempt counts only if pydantic makes the same value again.
     """
 
-    def __init__(self, hint: Shape, reading: Reading, attempt: Attempt, may_recreate: bool) -> None:
+    def __init__(
+        self, hint: Shape, reading: Reading, attempt: Attempt, may_recreate: bool, new_values: NewValues
+    ) -> None:
         self._hint = hint
         self._reading = reading
         self._notes = reading.notes
         self._attempt = attempt
         self._may_recreate = may_recreate
+        self._new_values = new_values  # WITHOUT_GENERATED fills it, and CONTROL reads it.
         self._plans: dict[int, _Plan] = {}  # by the id() of a model's data
         self._seen_by_other_code: dict[ModelField, bool] = {}  # Each model in a list would ask again.
         self.must_restore = False
@@ -102,7 +109,7 @@ class UnsetFields:
             if _needs_restoring(field, origins.get(field), field in omitted)
         ]
         if restored or (omitted and union is not None):
-            self._plans[id(data)] = _Plan(model, restored)
+            self._plans[id(data)] = _Plan(model, restored, omitted)
             self.unconfirmed += sum(origin is Origin.OTHER for _, origin in restored)
         some_count_as_set = unset is not None and len(omitted) < len(unset)
         self.must_restore |= some_count_as_set or bool(self._plans)
@@ -124,6 +131,8 @@ class UnsetFields:
     def _generated_value(self, field: ModelField, data: dict[str, Any]) -> Any:
         if self._attempt.loads_generated:
             return field.load_unvalidated(data[field.key], self._reading)
+        if (id(data), field.name) in self._new_values:  # Only pydantic can call a factory that takes the other fields.
+            return self._new_values[id(data), field.name]
         assert field.factory
         return field.factory()
 
@@ -203,6 +212,8 @@ class UnsetFields:
             name = plan.model.cls.__name__
             raise Mismatch(f"without its unset fields, a {name} was taken for a {type(value).__name__}")
         for field, origin in plan.restored:
+            if self._attempt.omits_generated and field in plan.omitted:
+                self._new_values[id(data), field.name] = getattr(value, field.name)
             self._restore_field(value, field, origin, data[field.key])
 
     def _restore_field(self, value: Any, field: ModelField, origin: Origin, item: Any) -> None:

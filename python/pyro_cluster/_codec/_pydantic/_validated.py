@@ -24,7 +24,7 @@ from ._model_field import ModelField
 from ._models import Model, details, explained
 from ._preparation import Preparation
 from ._serializing import DUMPER, serialize
-from ._unset import UnsetFields
+from ._unset import NewValues, UnsetFields
 
 # pydantic's names for the errors by which a strict field refuses plain data of another type.
 _STRICT_REFUSALS = frozenset({"bool_type", "bytes_type", "float_type", "int_type", "string_type"})
@@ -157,7 +157,8 @@ class Validated(Wrapper):
 
     def _validate(self, validate: Callable[..., Any], shape: Shape, data: Any, reading: Reading) -> Any:
         """Make the attempts that _attempts.py lists. If all fail, raise the error of the first."""
-        run = functools.partial(self._run, validate, shape, data, reading)
+        new_values: NewValues = {}
+        run = functools.partial(self._run, validate, shape, data, reading, new_values)
         try:
             return run(FIRST)
         except Mismatch:
@@ -202,10 +203,11 @@ class Validated(Wrapper):
         shape: Shape,
         data: Any,
         reading: Reading,
+        new_values: NewValues,
         attempt: Attempt,
         may_recreate: bool = True,
     ) -> Any:
-        unset = UnsetFields(self, reading, attempt, may_recreate)
+        unset = UnsetFields(self, reading, attempt, may_recreate, new_values)
         try:
             given = Preparation(shape, reading, attempt, unset).input_of(data)
             if self._runs_application_code:
@@ -217,7 +219,7 @@ class Validated(Wrapper):
         except Exception:
             if not unset.unconfirmed:
                 raise
-        return self._run(validate, shape, data, reading, attempt, may_recreate=False)
+        return self._run(validate, shape, data, reading, new_values, attempt, may_recreate=False)
 
 
 class Checked(Wrapper):
