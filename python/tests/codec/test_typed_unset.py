@@ -322,3 +322,32 @@ def test_the_model_checks_a_default_that_is_derived_from_other_fields(service):
     assert service.argument(Booking, booking) == booking
     booking.start = dt.date(2027, 3, 1)
     pytest.raises(TypeError, service.argument, Booking, booking).match("ends before it starts")
+
+
+class ValidatedTickets(RootModel[list[Ticket]]):
+    check = pydantic.field_validator("root")(unique_and_sorted)
+
+
+class HookedTickets(RootModel[list[Ticket]]):
+    def model_post_init(self, context):
+        unique_and_sorted(self.root)
+
+
+@dataclasses.dataclass
+class PlainTickets:
+    root: list[Ticket]
+
+    def __post_init__(self):
+        unique_and_sorted(self.root)
+
+
+@pytest.mark.filterwarnings("ignore::pyro_cluster.ValueChangedWarning")
+@pytest.mark.parametrize("cls", [ValidatedTickets, HookedTickets, PlainTickets])
+def test_the_code_of_any_container_sees_the_senders_ids(service, cls):
+    class Desk(BaseModel):
+        tickets: cls
+
+    desk = Desk(tickets=cls([Ticket(level=Level())]))
+    assert service.argument(Desk, desk) == desk
+    desk.tickets.root *= 2
+    pytest.raises(TypeError, service.argument, Desk, desk).match("used twice")

@@ -51,12 +51,7 @@ class Model(Record):
     @functools.cached_property
     def sees_all_fields(self) -> bool:
         """Whether code of the model runs on the whole instance when that is made."""
-        cls = self.cls
-        has_hook = getattr(cls, "__pydantic_post_init__", None) or getattr(cls, "__pydantic_custom_init__", False)
-        decorators = cls.__pydantic_decorators__
-        return bool(
-            has_hook or hasattr(cls, "__post_init__") or decorators.model_validators or decorators.root_validators
-        )
+        return _runs_code_on_instances(self.cls)
 
     @functools.cached_property
     def _can_dump_at_once(self) -> bool:
@@ -292,6 +287,20 @@ class Model(Record):
         return (*aliases, field.name)
 
 
+def _runs_code_on_instances(cls: Any) -> bool:
+    """Report whether code of a pydantic class runs on the whole instance when that is made."""
+    has_hook = getattr(cls, "__pydantic_post_init__", None) or getattr(cls, "__pydantic_custom_init__", False)
+    decorators = cls.__pydantic_decorators__
+    return bool(has_hook or hasattr(cls, "__post_init__") or decorators.model_validators or decorators.root_validators)
+
+
+def sees_all_parts(shape: Shape) -> bool:
+    """Report whether a shape is that of a class whose own code gets all its parts during validation."""
+    if isinstance(shape, Model | Root):
+        return shape.sees_all_fields
+    return isinstance(shape, Record) and hasattr(shape.cls, "__post_init__")
+
+
 def config_of(cls: Any) -> Any:
     return getattr(cls, "model_config", None) or getattr(cls, "__pydantic_config__", {})
 
@@ -345,6 +354,12 @@ class Root(Wrapper):
 
     def __init__(self, cls: Any) -> None:
         self.cls = cls
+
+    @functools.cached_property
+    def sees_all_fields(self) -> bool:
+        """Whether code of the model gets its content when an instance is made."""
+        decorators = self.cls.__pydantic_decorators__
+        return _runs_code_on_instances(self.cls) or bool(decorators.field_validators or decorators.validators)
 
     def holds(self, value: object) -> bool:
         return isinstance(value, self.cls.__pydantic_generic_metadata__["origin"] or self.cls)

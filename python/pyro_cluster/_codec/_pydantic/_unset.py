@@ -27,7 +27,7 @@ from .._shapes._unions import Union, leaves_of_union, narrowed
 from ._attempts import Attempt
 from ._defaults import Origin, are_equal
 from ._model_field import ModelField
-from ._models import Model, Root, Serialized, explained
+from ._models import Model, Root, Serialized, explained, sees_all_parts
 from ._serializing import DUMPER
 
 Predicate = abc.Callable[[Shape], bool]
@@ -159,7 +159,8 @@ class UnsetFields:
         if any(each.runs_code and each.has_models and each is not field.shape for each in marked):
             return True
         others = (other for model in models for other in model.fields if other is not field)
-        return any(model.sees_all_fields for model in models) or any(other.has_validators for other in others)
+        holders = (each for each in self._hint.reachable if each.has_models)
+        return any(map(sees_all_parts, holders)) or any(other.has_validators for other in others)
 
     def _keeping_the_choice(self, wanted: list[ModelField], data: dict[str, Any], union: Union) -> list[ModelField]:
         """Return the ``wanted`` fields that pydantic does not need for choosing the union's alternative."""

@@ -13,7 +13,6 @@ from .._shapes._containers import Entries, Items
 from .._shapes._generics import annotated
 from .._shapes._leaves import Leaf, is_duration
 from .._shapes._plain import FOR_HTTP, SCALARS, in_lists_and_seconds, is_model_class, mark_bytes
-from .._shapes._records import Record
 from .._shapes._shape import Fits, Mismatch, Reading, Role, Shape, Wrapper, Writing
 from .._shapes._unions import Union
 from ._attempts import CONTROL, CONVERTING, FIRST, LAX, LOADED, WITHOUT_GENERATED, Attempt
@@ -21,7 +20,7 @@ from ._cutting import copied
 from ._fields import check_version
 from ._masks import has_json_serializer
 from ._model_field import ModelField
-from ._models import Model, details, explained
+from ._models import Model, details, explained, sees_all_parts
 from ._preparation import Preparation
 from ._serializing import DUMPER, serialize
 from ._unset import NewValues, UnsetFields
@@ -151,9 +150,7 @@ class Validated(Wrapper):
     @functools.cached_property
     def _runs_application_code(self) -> bool:
         """Whether application code runs in the validation, which may change its input, or sort or filter a list."""
-        records = [each for each in self.reachable if isinstance(each, Record)]
-        hooks = (getattr(each, "sees_all_fields", hasattr(each.cls, "__post_init__")) for each in records)
-        return self.has_code or self.validates_itself or any(hooks)
+        return self.has_code or self.validates_itself or any(map(sees_all_parts, self.reachable))
 
     def _validate(self, validate: Callable[..., Any], shape: Shape, data: Any, reading: Reading) -> Any:
         """Make the attempts that _attempts.py lists. If all fail, raise the error of the first."""
