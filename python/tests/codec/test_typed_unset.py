@@ -351,3 +351,21 @@ def test_the_code_of_any_container_sees_the_senders_ids(service, cls):
     assert service.argument(Desk, desk) == desk
     desk.tickets.root *= 2
     pytest.raises(TypeError, service.argument, Desk, desk).match("used twice")
+
+
+def test_lists_that_were_filled_in_place_are_validated_once(service):
+    made = []
+
+    class Counted(BaseModel):
+        def model_post_init(self, context):
+            made.append(type(self))
+
+    value = Counted()
+    for name in "Parcel", "Pallet", "Truck":
+        parts = (list[type(value)], Field(default_factory=list, max_length=5))
+        outer = pydantic.create_model(name, __base__=Counted, parts=parts)()
+        outer.parts.append(value)
+        value = outer
+    made.clear()
+    assert service.argument(type(value), value) == value
+    assert made.count(Counted) == 1

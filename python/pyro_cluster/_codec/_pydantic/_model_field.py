@@ -16,6 +16,7 @@ from .._shapes._shape import Mismatch, Reading, Shape, Wrapper, Writing
 from ._defaults import Conversion, Origin, are_equal
 from ._serializing import DUMPER
 
+_CONTAINERS = (dict, *ARRAYS)
 _STABLE_FACTORIES = (list, dict, set, frozenset, tuple, str, bytes, int, float, bool)
 
 
@@ -87,7 +88,7 @@ class ModelField(Field):
         if default is MISSING:
             # Only a value with parts can have been changed in place. For any other, two equal results of the factory
             # would prove nothing, since it may read a clock or the name of its host.
-            has_parts = isinstance(data, (dict, *ARRAYS))
+            has_parts = isinstance(data, _CONTAINERS)
             default = self._fixed_result_of_factory if has_parts else MISSING
         if default is MISSING:
             return Origin.FACTORY
@@ -98,13 +99,20 @@ class ModelField(Field):
         with contextlib.suppress(Mismatch, ValueError):
             if repr(in_lists_and_seconds(self.shape.dump(value, Writing(DUMPER)))) == repr(in_lists_and_seconds(data)):
                 return True
-        if self._is_recursive:  # To load the data would validate each level of a tree twice as often as the last.
+        # To load the data would validate each level of a tree twice as often as the last.
+        if self._is_recursive or self._differs_in_length(value, data):
             return False
         try:
             sent = self.load_unvalidated(data, reading)
         except Mismatch:
             return False
         return are_equal(sent, value) or are_equal(self.convert(sent), self.convert(value))
+
+    def _differs_in_length(self, value: object, data: object) -> bool:
+        if self.shape.is_opaque or not isinstance(data, _CONTAINERS):
+            return False
+        converted = self.convert(value)  # A default such as {} may stand for a model, whose data has more keys.
+        return isinstance(converted, _CONTAINERS) and len(converted) != len(data)
 
     @functools.cached_property
     def _is_recursive(self) -> bool:
