@@ -369,3 +369,87 @@ def test_lists_that_were_filled_in_place_are_validated_once(service):
     made.clear()
     assert service.argument(type(value), value) == value
     assert made.count(Counted) == 1
+
+
+def to_cents(fee):
+    return int(fee * 100)
+
+
+def from_cents(fee):
+    return Decimal(fee) / 100 if isinstance(fee, int) else fee
+
+
+class Fee(BaseModel):
+    fee: Decimal = Field(default_factory=lambda: Decimal("2.50"), ge=0)
+
+
+class FeeWithMethods(Fee):
+    write = pydantic.field_serializer("fee")(to_cents)
+    read = pydantic.field_validator("fee", mode="before")(from_cents)
+
+
+class FeeWithMark(BaseModel):
+    fee: Annotated[Decimal, pydantic.PlainSerializer(to_cents)] = Field(default_factory=lambda: Decimal("2.50"))
+    read = pydantic.field_validator("fee", mode="before")(from_cents)
+
+
+class FeeWithOwnForm(Fee):
+    @pydantic.model_serializer
+    def write(self):
+        return {"fee": to_cents(self.fee)}
+
+    @pydantic.model_validator(mode="before")
+    @classmethod
+    def read(cls, data):
+        return {key: from_cents(item) for key, item in data.items()}
+
+
+class Stamped(BaseModel):
+    day: dt.date = Field(default_factory=dt.date.today)
+
+    @pydantic.field_serializer("day")
+    def write(self, day):
+        return f"on {day}"
+
+    @pydantic.field_validator("day", mode="before")
+    @classmethod
+    def read(cls, day):
+        return day.removeprefix("on ")
+
+
+class Prefixed(BaseModel):
+    """Its validator decodes nothing, and so must not change a generated value."""
+
+    token: str = Field(default_factory=lambda: uuid.uuid4().hex)
+    write = pydantic.field_serializer("token")(lambda token: token.lower())
+    read = pydantic.field_validator("token", mode="before")(lambda token: f"custom-{token}")
+
+
+class Retyped(BaseModel):
+    id: uuid.UUID = Field(default_factory=uuid.uuid4)
+    write = pydantic.field_serializer("id")(lambda id: f"{id}")
+    read = pydantic.field_validator("id")(lambda id: id.hex)
+
+
+class ReadOnly(Prefixed):
+    @pydantic.field_validator("token", mode="before")
+    @classmethod
+    def read(cls, token):
+        raise ValueError("it cannot be set")
+
+
+@pytest.mark.parametrize("with_class", [True, False])
+@pytest.mark.parametrize("cls", [FeeWithMethods, FeeWithMark, FeeWithOwnForm, Stamped, Prefixed, Retyped, ReadOnly])
+def test_a_generated_value_with_a_serializer_arrives_as_it_was(service, cls, with_class):
+    sent = cls()
+    got = service.argument(cls, sent, with_class)
+    assert (got, got.model_fields_set) == (sent, set())
+
+
+@pytest.mark.filterwarnings("ignore::pyro_cluster.ValueChangedWarning")
+def test_a_generated_value_that_is_refused_does_not_arrive_encoded(service):
+    class Minimum(FeeWithMethods):
+        fee: Decimal = Field(default_factory=lambda: Decimal(20), ge=10)
+
+    forged = Minimum.model_construct(_fields_set=set(), fee=Decimal(1))
+    pytest.raises(TypeError, service.argument, Minimum, forged).match("greater than or equal to 10")

@@ -21,14 +21,16 @@ from typing import Annotated, Any, get_origin
 
 from .._shapes._containers import Entries, Items
 from .._shapes._leaves import Choice
+from .._shapes._plain import in_lists_and_seconds
 from .._shapes._records import Field, Record
 from .._shapes._shape import Mismatch, Reading, Role, Shape, Step, Writing, unwrapped
 from .._shapes._unions import Union, leaves_of_union, narrowed
 from ._attempts import Attempt
 from ._defaults import Origin, are_equal
+from ._fields import reads_whole_input
 from ._model_field import ModelField
 from ._models import Model, Root, Serialized, explained, sees_all_parts
-from ._serializing import DUMPER
+from ._serializing import DUMPER, serialized
 
 Predicate = abc.Callable[[Shape], bool]
 
@@ -148,6 +150,8 @@ class UnsetFields:
             return self._may_recreate and (model_may_fill_it or self._attempt.omits_generated)
         if self._attempt.omits_generated or (origin is Origin.DEFAULT and self._attempt.omits_all_defaults):
             return True
+        if origin is Origin.FACTORY and _may_be_encoded(model, field):
+            return False
         if field not in self._seen_by_other_code:
             self._seen_by_other_code[field] = self._is_seen_by_other_code(field)
         return field.has_validators and not self._seen_by_other_code[field]
@@ -215,7 +219,41 @@ class UnsetFields:
         for field, origin in plan.restored:
             if self._attempt.omits_generated and field in plan.omitted:
                 self._new_values[id(data), field.name] = getattr(value, field.name)
-            self._restore_field(value, field, origin, data[field.key])
+            if origin is Origin.FACTORY and _may_be_encoded(plan.model, field):
+                self._restore_encoded(value, field, plan, data)
+            else:
+                self._restore_field(value, field, origin, data[field.key])
+
+    def _restore_encoded(self, value: Any, field: ModelField, plan: _Plan, data: dict[str, Any]) -> None:
+        """Restore a generated value, unless only validators can read it, as with a fee that travels in cents."""
+        is_serialized = not self._notes.class_name(data)  # A sender without hints writes the model's attributes.
+        is_omitted = field in plan.omitted
+        item = data[field.key]
+        if is_serialized and not is_omitted and self._needs_decoding(plan.model, field, value, item):
+            return
+        self._restore_field(value, field, Origin.FACTORY, item)
+        if is_serialized and is_omitted and self._needs_decoding(plan.model, field, value, item):
+            raise Mismatch("the value cannot be read without its validators", f".{field.name}")
+
+    def _needs_decoding(self, model: Model, field: ModelField, value: Any, item: Any) -> bool:
+        """Report whether a field's type alone cannot read its data, or would misread what the serializer writes."""
+        try:
+            field.load_unvalidated(item, self._reading)
+        except Mismatch:
+            return True
+
+        # Nested models would lose their unset fields in the trial below, and a value of another type always changes.
+        current = getattr(value, field.name)
+        if field.shape.has_models or not field.convert.keeps(current):
+            return False
+        include = None if model.has_own_form else {field.name}
+        try:
+            written = in_lists_and_seconds(serialized(model.cls, value, include=include)[field.key])
+            loaded, again = (field.convert(field.load_unvalidated(written, self._reading)) for _ in range(2))
+        except Exception:  # noqa: BLE001 - a serializer may need something that only the sender has
+            return False
+        is_comparable = are_equal(loaded, again)  # An array, or an object without __eq__, would always seem changed.
+        return is_comparable and not are_equal(loaded, current)
 
     def _restore_field(self, value: Any, field: ModelField, origin: Origin, item: Any) -> None:
         made = getattr(value, field.name)
@@ -234,6 +272,12 @@ class UnsetFields:
             except ValueError as error:
                 raise Mismatch(explained(error).args[0], f".{field.name}") from None
         object.__setattr__(value, field.name, sent)
+
+
+def _may_be_encoded(model: Model, field: ModelField) -> bool:
+    """Report whether a serializer writes a field, and a validator may be there to undo that."""
+    has_serializer = model.has_own_form or field.shape.has_serializers
+    return has_serializer and (field.runs_code or reads_whole_input(model.cls))
 
 
 def _needs_restoring(field: ModelField, origin: Origin | None, is_omitted: bool) -> bool:
