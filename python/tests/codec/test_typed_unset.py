@@ -453,3 +453,15 @@ def test_a_generated_value_that_is_refused_does_not_arrive_encoded(service):
 
     forged = Minimum.model_construct(_fields_set=set(), fee=Decimal(1))
     pytest.raises(TypeError, service.argument, Minimum, forged).match("greater than or equal to 10")
+
+
+@pytest.mark.parametrize("constraints", [{}, {"max_length": 5}])
+@pytest.mark.parametrize(("hint", "default"), [(str, None), (str, 7), (list[str], [None])])
+def test_a_factory_may_return_another_type_than_its_hint(service, hint, default, constraints):
+    class Job(BaseModel):
+        owner: hint = Field(default_factory=lambda: default, **constraints)
+
+    assert service.argument(Job, Job()).owner == default
+    assert service.result(Job, Job()).owner == default
+    forged = Job.model_construct(_fields_set=set(), owner=8)
+    pytest.raises(TypeError, service.argument, Job, forged).match(r"value\.owner")

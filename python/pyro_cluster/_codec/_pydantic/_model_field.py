@@ -82,6 +82,13 @@ class ModelField(Field):
                 return True
         return False
 
+    def is_mistyped_default(self, data: object, reading: Reading) -> bool:
+        """Report whether data lacks the hinted type, but is what the factory always returns, as None for a str."""
+        if not self.factory or self.shape.fit(data) is not None:
+            return False
+        default = self._fixed_result_of_factory
+        return default is not MISSING and self.is_data_of(default, data, reading)
+
     def origin_of(self, data: object, reading: Reading) -> Origin:
         """Return where the data of an unset field comes from. Unlike is_default(), it knows a default in any form."""
         default = self._stable_default
@@ -91,7 +98,7 @@ class ModelField(Field):
             has_parts = isinstance(data, _CONTAINERS)
             default = self._fixed_result_of_factory if has_parts else MISSING
         if default is MISSING:
-            return Origin.FACTORY
+            return Origin.DEFAULT if self.is_mistyped_default(data, reading) else Origin.FACTORY
         return Origin.DEFAULT if self.is_data_of(default, data, reading) else Origin.OTHER
 
     def is_data_of(self, value: object, data: object, reading: Reading) -> bool:

@@ -88,7 +88,11 @@ class UnsetFields:
             fields = [field for field in optional if field.name in unset]
         elif self._attempt.omits_all_defaults and self._reading.role is not Role.ARGUMENT:
             # A result does not say what was unset, but a default that fails validation must have been.
-            fields = [field for field in optional if field.is_default(data[field.key])]
+            fields = [
+                field
+                for field in optional
+                if field.is_default(data[field.key]) or field.is_mistyped_default(data[field.key], self._reading)
+            ]
         else:
             return []
 
@@ -263,7 +267,13 @@ class UnsetFields:
             self.unconfirmed -= 1
 
         is_raw = field.has_raw_default and field.is_default(item)
-        sent = field.convert(made if is_raw else field.load_unvalidated(item, self._reading))
+        try:
+            sent = field.convert(made if is_raw else field.load_unvalidated(item, self._reading))
+        except Mismatch:
+            # A value of another type than its hint is trusted only if the receiver has made the same.
+            if not field.is_data_of(made, item, self._reading):
+                raise
+            sent = field.convert(made)
         shape = field.shape.inner if isinstance(field.shape, Serialized) else field.shape
         is_validated_by_loading = shape.is_opaque
         if origin is Origin.FACTORY and not is_validated_by_loading and not are_equal(made, sent):
