@@ -117,7 +117,8 @@ def _compile(source: str, filename: str, line: int) -> types.CodeType:
     """Return the code of the inner function. It is all on one line of a file, where inspect.getsource() then looks."""
     tree = ast.parse(source)
     for node in ast.walk(tree):
-        vars(node).update(lineno=line, end_lineno=line, col_offset=0, end_col_offset=0)
+        if hasattr(node, "lineno"):  # Nodes without a position, such as ast.Load, are shared by all trees.
+            vars(node).update(lineno=line, end_lineno=line, col_offset=0, end_col_offset=0)
     return _code_within(_code_within(compile(tree, filename, "exec")))
 
 

@@ -1,5 +1,6 @@
 """The plain default of a marker applies in calls that do not come over the network, too."""
 
+import ast
 import asyncio
 import dataclasses
 import functools
@@ -354,3 +355,11 @@ def test_an_unfinished_async_generator_with_a_closure_ends_quietly(caplog):
         return await anext(unfinished)
 
     assert (asyncio.run(begin()), items, caplog.messages) == (7, ["closed"], [])
+
+
+def test_a_marker_leaves_no_line_numbers_in_other_syntax_trees():
+    @pc.typed
+    class Till:
+        def pay(self, force: bool = Field(False)) -> None: ...
+
+    assert not hasattr(ast.parse("name", mode="eval").body.ctx, "lineno")
