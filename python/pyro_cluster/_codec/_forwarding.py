@@ -29,10 +29,12 @@ class ForwardingSignature(Signature):
         is_generator: bool,
         has_decorated_base: bool,
         named_count: int,
+        unsendable_count: int,
     ) -> None:
         super().__init__(name, parameters, hints, is_decorated=True, markers=markers, is_generator=is_generator)
         self._has_decorated_base = has_decorated_base
         self._named_count = named_count  # The override names this many leading parameters itself.
+        self._unsendable_count = unsendable_count  # After those, this many have hints that no caller can send.
         self._needs_first_argument = parameters[0].default is Parameter.empty
         self._has_warned = False
 
@@ -81,4 +83,7 @@ class ForwardingSignature(Signature):
         # If nothing can have been supplied, another pairing would only let a wrong argument pass.
         may_be_supplied = bool(first.mismatches) or (self._has_decorated_base and self._needs_first_argument)
         likely = self._parameters.likely(pairings, args) if may_be_supplied else [first]
+        if self._unsendable_count:  # This comes last, since the override may also make them from the caller's data.
+            shifted = self._parameters.hints(len(args), kwargs, supplied=self._unsendable_count)
+            likely += [each for each in pairings if each.hints == shifted and each not in likely]
         return [each.hints[start:] for each in likely]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import functools
 import inspect
+import itertools
 import typing
 from collections.abc import Mapping
 from inspect import Parameter
@@ -105,7 +106,8 @@ def _inherited_signature(cls: type, name: str, own: list[Parameter], own_hints: 
             return None
 
         # A decorator supplies an argument that could not be sent. An adapter makes it from one of the caller's.
-        hints = {key: hint for key, hint in hints.items() if is_decorated(version) or _is_supported(hint)}
+        unsendable = {key for key, hint in hints.items() if not is_decorated(version) and not _is_supported(hint)}
+        hints = {key: hint for key, hint in hints.items() if key not in unsendable}
         hints |= {key: hint for key, hint in own_hints.items() if key == "return" or key in named}
         return ForwardingSignature(
             name,
@@ -115,6 +117,7 @@ def _inherited_signature(cls: type, name: str, own: list[Parameter], own_hints: 
             is_generator=_is_generator(getattr(cls, name)) or _is_generator(version),
             has_decorated_base=is_decorated(version),
             named_count=len(leading),
+            unsendable_count=len(list(itertools.takewhile(unsendable.__contains__, (each.name for each in hidden)))),
         )
     return None
 

@@ -1,8 +1,10 @@
 """An override that takes only *args and **kwargs has the hints of the method that it overrides."""
 
+import contextlib
 import dataclasses
 import functools
 import socket
+import uuid
 from decimal import Decimal
 from typing import Any
 
@@ -10,12 +12,27 @@ import pyro_cluster as pc
 import pytest
 from pydantic import Field, PositiveInt
 from pyro_cluster._server._expose import Interface
+from typed_service import TIMEOUT
 
 
 def served(cls):
     """Return a function that calls the method total with plain data, as a server does."""
     interface = Interface.of(cls)
     return lambda *args, **kwargs: interface.operation("total", args, kwargs)[1](cls())
+
+
+@pytest.fixture
+def remote(shared_cluster):
+    """Return a function that serves a class, and returns the method total of a proxy."""
+    with pc.connect(shared_cluster.address, timeout=TIMEOUT) as cluster, contextlib.ExitStack() as servers:
+
+        def serve(cls):
+            name = f"override-{uuid.uuid4()}"
+            server = servers.enter_context(pc.Server(name, cls(), cluster=cluster, drain_timeout=0))
+            assert server.ready.wait(TIMEOUT)
+            return cluster.proxy(name, cls).total
+
+        yield serve
 
 
 @pc.typed
@@ -165,3 +182,28 @@ def test_a_parameter_that_it_names_keeps_its_hint(decorate):
     for more in (), ("1", "2"):
         assert total("2", *more) == "6 EUR"
         pytest.raises(TypeError, total, "free", *more).match("price")
+
+
+class Ledger:
+    def total(self, link: socket.socket, item: str, count: PositiveInt = 1) -> str:
+        return item * count
+
+
+def test_it_supplies_a_first_argument_that_cannot_be_sent(remote):
+    @pc.typed
+    class Connected(Ledger):
+        def total(self, *args, **kwargs):
+            return super().total(None, *args, **kwargs)
+
+    total = remote(Connected)
+    assert total("a", 2) == total("a", count=2) == total("aa") == "aa"
+    pytest.raises(pc.InvalidArgument, total, "a", -2)
+
+
+def test_it_makes_a_first_argument_from_one_of_the_callers(remote):
+    @pc.typed
+    class Connecting(Ledger):
+        def total(self, *args, **kwargs):
+            return super().total(None, *args[1:], **kwargs)
+
+    assert remote(Connecting)("host", "2") == "2"
