@@ -16,6 +16,17 @@ from ._signature import Signature
 
 _PASS_BY_KEYWORD = " (if the override supplies or removes an argument, pass the arguments by keyword)"
 
+_warned: set[tuple[str, str, str]] = set()
+
+
+def warn_once(cls: type, name: str, message: str) -> None:
+    """Log a message whose ``%s`` is a method, unless a proxy, a server or a subclass has already warned of that."""
+    owner = next((base for base in cls.__mro__ if name in vars(base)), cls)
+    method = owner.__module__, owner.__qualname__, name
+    if method not in _warned:
+        _warned.add(method)
+        log.warning(message, f"{cls.__qualname__}.{name}")
+
 
 class ForwardingSignature(Signature):
     """Like a decorator, the override may take further arguments and supply missing ones. So no default is filled in."""
@@ -41,11 +52,11 @@ class ForwardingSignature(Signature):
     def serve(self, obj: object, args: Sequence[Any], kwargs: Mapping[str, Any], notes: Notes | None) -> Any:
         if not self._has_warned:
             self._has_warned = True
-            log.warning(
-                "%s.%s takes *args or **kwargs, so the hints of the method that it overrides apply. It gets "
-                "converted values, where releases up to 0.7 gave it plain data. Name its parameters to silence this",
-                type(obj).__qualname__,
+            warn_once(
+                type(obj),
                 self._name,
+                "%s takes *args or **kwargs, so the hints of the method that it overrides apply. It gets "
+                "converted values, where releases up to 0.7 gave it plain data. Name its parameters to silence this",
             )
         return super().serve(obj, args, kwargs, notes)
 

@@ -11,7 +11,7 @@ from inspect import Parameter
 from typing import Any
 
 from . import _pydantic
-from ._forwarding import ForwardingSignature
+from ._forwarding import ForwardingSignature, warn_once
 from ._hints import Hint
 from ._parameters import (
     is_decorated,
@@ -19,11 +19,16 @@ from ._parameters import (
 )
 from ._shapes._generics import bindings_by_base, substitute, type_parameters
 from ._shapes._markers import is_marker
-from ._shapes._records import log
 from ._signature import Signature
 
 _PROPERTY = Parameter("property", Parameter.POSITIONAL_ONLY)  # A property's name is sent as the first argument.
 _VARIABLE = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
+
+_HIDDEN_BY_DECORATOR = "the arguments of %s are neither converted nor checked: its decorator may lack functools.wraps"
+_HIDDEN_BY_OVERRIDE = (
+    "the *args and **kwargs of %s are neither converted nor checked, since it has a decorator or other leading "
+    "parameters than the method that it overrides: name all its parameters"
+)
 
 
 def signatures_of(
@@ -55,7 +60,7 @@ def _method_signature(cls: type, name: str) -> Signature:
         if inherited := _inherited_signature(cls, name, parameters, hints):
             return inherited
         if getattr(method, "__name__", name) != name and not hints:
-            _warn_of_hidden_hints(f"{cls.__qualname__}.{name}")
+            warn_once(cls, name, _HIDDEN_BY_DECORATOR)
     markers = _markers_of(method, parameters)
     signature = functools.partial(Signature, name, hints=hints, markers=markers, is_generator=_is_generator(method))
     if not is_decorated(method):
@@ -63,11 +68,6 @@ def _method_signature(cls: type, name: str) -> Signature:
     is_static = isinstance(inspect.getattr_static(cls, name), staticmethod)
     named_by_wrapper = [] if is_static else parameters_of_wrapper(method, parameters)
     return signature(named_by_wrapper or parameters, is_decorated=not named_by_wrapper)
-
-
-@functools.cache  # Each proxy and each server reads the class again.
-def _warn_of_hidden_hints(method: str) -> None:
-    log.warning("the arguments of %s are neither converted nor checked: its decorator may lack functools.wraps", method)
 
 
 def _markers_of(method: Any, parameters: list[Parameter]) -> dict[str, object]:
@@ -86,8 +86,7 @@ def _inherited_signature(cls: type, name: str, own: list[Parameter], own_hints: 
     """Return the signature of the nearest overridden method that describes parameters which the override lacks."""
     named = {each.name: each for each in own if each.kind not in _VARIABLE}
     leading = [each.name for each in named.values() if each.kind is not Parameter.KEYWORD_ONLY]
-    if leading and is_decorated(getattr(cls, name)):  # Its own decorator may supply some of those.
-        return None
+    may_be_supplied = bool(leading) and is_decorated(getattr(cls, name))  # Its decorator may fill some of those.
     for base in cls.__mro__[1:]:
         if name not in vars(base) or not callable(version := getattr(base, name)):
             continue
@@ -102,7 +101,10 @@ def _inherited_signature(cls: type, name: str, own: list[Parameter], own_hints: 
         markers = _markers_of(version, hidden)
         says_more = bool(markers) or any(each.name in hints for each in hidden)
         begins_alike = leading == [each.name for each in parameters[: len(leading)]]
-        if not (says_more and begins_alike):
+        if not says_more:
+            return None
+        if may_be_supplied or not begins_alike:
+            warn_once(cls, name, _HIDDEN_BY_OVERRIDE)
             return None
 
         # A decorator supplies an argument that could not be sent. An adapter makes it from one of the caller's.

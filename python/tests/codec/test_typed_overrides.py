@@ -207,3 +207,40 @@ def test_it_makes_a_first_argument_from_one_of_the_callers(remote):
             return super().total(None, *args[1:], **kwargs)
 
     assert remote(Connecting)("host", "2") == "2"
+
+
+def passing_on(method):
+    return functools.wraps(method)(lambda *args, **kwargs: method(*args, **kwargs))
+
+
+class Adding(Shop):
+    def total(self, price, notify=False, **kwargs):
+        return super().total(price, **kwargs)
+
+
+class Skipping(Shop):
+    def total(self, price, fee=0, **kwargs):
+        return super().total(price, fee=fee, **kwargs)
+
+
+class Decorated(Shop):
+    @passing_on
+    def total(self, price, **kwargs):
+        return super().total(price, **kwargs)
+
+
+@pytest.mark.parametrize("cls", [Adding, Skipping, Decorated])
+def test_an_override_that_cannot_inherit_the_hints_is_reported_once(remote, cls, caplog):
+    for each in cls, type("Subclass", (cls,), {}):
+        assert remote(each)(Decimal(2), count=-3) == -6
+    [warning] = [message for message in caplog.messages if ".total" in message]
+    assert f"{cls.__name__}.total are neither converted nor checked" in warning
+
+
+def test_two_servers_report_an_override_once(remote, caplog):
+    class Shared(Shop):
+        def total(self, *args):
+            return super().total(*args)
+
+    assert remote(Shared)(2, 3) == remote(Shared)(2, 3) == 6
+    assert caplog.text.count("Shared.total takes *args") == 1
