@@ -25,6 +25,7 @@ _PROPERTY = Parameter("property", Parameter.POSITIONAL_ONLY)  # A property's nam
 _VARIABLE = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
 
 _HIDDEN_BY_DECORATOR = "the arguments of %s are neither converted nor checked: its decorator may lack functools.wraps"
+_HIDDEN_BY_PARTIAL = "the arguments of %s are neither converted nor checked: use def in place of partialmethod"
 _HIDDEN_BY_OVERRIDE = (
     "the *args and **kwargs of %s are neither converted nor checked, since it has a decorator or other leading "
     "parameters than the method that it overrides: name all its parameters"
@@ -56,6 +57,9 @@ def signatures_of(
 def _method_signature(cls: type, name: str) -> Signature:
     method = getattr(cls, name)
     parameters, hints = _describe_method(cls, name, cls)
+    is_partial = isinstance(inspect.getattr_static(cls, name), functools.partialmethod)
+    if is_partial and parameters and not hints:
+        warn_once(cls, name, _HIDDEN_BY_PARTIAL)
     if _forwards(parameters, hints):
         if inherited := _inherited_signature(cls, name, parameters, hints):
             return inherited

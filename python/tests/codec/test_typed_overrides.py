@@ -244,3 +244,11 @@ def test_two_servers_report_an_override_once(remote, caplog):
 
     assert remote(Shared)(2, 3) == remote(Shared)(2, 3) == 6
     assert caplog.text.count("Shared.total takes *args") == 1
+
+
+def test_a_partialmethod_is_reported_once(remote, caplog):
+    class Doubling(Shop):
+        double = functools.partialmethod(Shop.total, count=2)
+
+    remote(Doubling)
+    assert caplog.text.count("Doubling.double are neither converted nor checked") == 1
