@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
+import contextlib
+import dataclasses
+import itertools
 from collections.abc import Mapping, Sequence
+from collections.abc import Set as AbstractSet
 from inspect import Parameter
 from typing import Any
 
@@ -28,24 +32,40 @@ def warn_once(cls: type, name: str, message: str) -> None:
         log.warning(message, f"{cls.__qualname__}.{name}")
 
 
+@dataclasses.dataclass
+class Method:
+    """The parameters of a method. For an override, they include those that its ``*args`` and ``**kwargs`` stand for."""
+
+    parameters: list[Parameter]
+    hints: dict[str, Any]
+    markers: dict[str, object]
+    is_generator: bool
+    has_decorated_base: bool
+    """Whether a method that gets the forwarded arguments has a decorator."""
+    named_count: int = 0
+    """The number of leading parameters whose positions are certain, since an override names them."""
+    unsendable: AbstractSet[str] = frozenset()
+    """The parameters whose hints were dropped, since no caller can send such a value."""
+    inherited: AbstractSet[str] = frozenset()
+    """The parameters that the override does not name."""
+    distant: AbstractSet[str] = frozenset()
+    """The inherited parameters that the overridden method does not name either, since it is such an override too."""
+
+
 class ForwardingSignature(Signature):
     """Like a decorator, the override may take further arguments and supply missing ones. So no default is filled in."""
 
-    def __init__(
-        self,
-        name: str,
-        parameters: Sequence[Parameter],
-        hints: Mapping[str, Any],
-        markers: Mapping[str, object],
-        is_generator: bool,
-        has_decorated_base: bool,
-        named_count: int,
-        unsendable_count: int,
-    ) -> None:
-        super().__init__(name, parameters, hints, is_decorated=True, markers=markers, is_generator=is_generator)
-        self._has_decorated_base = has_decorated_base
-        self._named_count = named_count  # The override names this many leading parameters itself.
-        self._unsendable_count = unsendable_count  # After those, this many have hints that no caller can send.
+    def __init__(self, name: str, method: Method) -> None:
+        parameters = method.parameters
+        super().__init__(
+            name, parameters, method.hints, is_decorated=True, markers=method.markers, is_generator=method.is_generator
+        )
+        self._has_decorated_base = method.has_decorated_base
+        self._named_count = method.named_count
+        positional = [each.name for each in parameters if each.kind is not Parameter.KEYWORD_ONLY]
+        leading_unsendable = itertools.takewhile(method.unsendable.__contains__, positional[method.named_count :])
+        self._unsendable_count = len(list(leading_unsendable))
+        self._distant_hints = [self._parameters.by_name[each] for each in method.distant]
         self._needs_first_argument = parameters[0].default is Parameter.empty
         self._has_warned = False
 
@@ -71,6 +91,9 @@ class ForwardingSignature(Signature):
                 errors.append(error)
             if loaded and not self._has_decorated_base:
                 break
+        if not loaded and self._distant_hints:
+            with contextlib.suppress(InvalidArgument):
+                loaded.append(arguments.load(self._lenient_hints(args, kwargs)))
         if not loaded:
             raise arguments.refusal(errors[0], _PASS_BY_KEYWORD if args else "")
 
@@ -98,3 +121,16 @@ class ForwardingSignature(Signature):
             shifted = self._parameters.hints(len(args), kwargs, supplied=self._unsendable_count)
             likely += [each for each in pairings if each.hints == shifted and each not in likely]
         return [each.hints[start:] for each in likely]
+
+    def _lenient_hints(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> list[Hint]:
+        """Return the hints for stacked overrides that may supply or remove an argument, or drop a None.
+
+        Releases up to 0.8 checked no distant parameter, so such calls work on plain data, and must not be refused.
+        """
+        hints = self._parameters.hints(len(args), kwargs)
+        may_be_shifted = not all(hint.fits(data) for hint, data in zip(hints, args, strict=False))
+        stays_plain = [may_be_shifted] * len(args) + [data is None for data in kwargs.values()]
+        return [
+            ANY if is_plain and hint in self._distant_hints else hint
+            for hint, is_plain in zip(hints, stays_plain, strict=True)
+        ]

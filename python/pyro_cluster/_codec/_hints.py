@@ -187,6 +187,10 @@ class Hint:
         except Mismatch as error:
             raise self._explain(error) from None
 
+    def fits(self, data: object) -> bool:
+        """Report whether received data has the hint's type, whatever its constraints and validators would say."""
+        return self._shape.fit(expand(data) if type(data) is Packed else data) is not None
+
     def wants_a_record(self) -> bool:
         return unwrapped(self._shape).is_record
 

@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
+import dataclasses
 import functools
 import inspect
-import itertools
 import typing
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
 from inspect import Parameter
 from typing import Any
 
 from . import _pydantic
-from ._forwarding import ForwardingSignature, warn_once
+from ._forwarding import ForwardingSignature, Method, warn_once
 from ._hints import Hint
 from ._parameters import (
     is_decorated,
@@ -61,8 +61,8 @@ def _method_signature(cls: type, name: str) -> Signature:
     if is_partial and parameters and not hints:
         warn_once(cls, name, _HIDDEN_BY_PARTIAL)
     if _forwards(parameters, hints):
-        if inherited := _inherited_signature(cls, name, parameters, hints):
-            return inherited
+        if inherited := _expanded(cls, name, cls, parameters, hints):
+            return ForwardingSignature(name, inherited)
         if getattr(method, "__name__", name) != name and not hints:
             warn_once(cls, name, _HIDDEN_BY_DECORATOR)
     markers = _markers_of(method, parameters)
@@ -86,46 +86,73 @@ def _forwards(parameters: list[Parameter], hints: Mapping[str, Any]) -> bool:
     return takes_anything and not any(is_marker(each.default) for each in parameters)
 
 
-def _inherited_signature(cls: type, name: str, own: list[Parameter], own_hints: dict[str, Any]) -> Signature | None:
-    """Return the signature of the nearest overridden method that describes parameters which the override lacks."""
+def _expanded(cls: type, name: str, owner: type, own: list[Parameter], own_hints: dict[str, Any]) -> Method | None:
+    """Replace the ``*args`` and ``**kwargs`` of an override in ``owner`` by the parameters that they stand for."""
+    override = getattr(owner, name)
     named = {each.name: each for each in own if each.kind not in _VARIABLE}
-    leading = [each.name for each in named.values() if each.kind is not Parameter.KEYWORD_ONLY]
-    may_be_supplied = bool(leading) and is_decorated(getattr(cls, name))  # Its decorator may fill some of those.
-    for base in cls.__mro__[1:]:
+    base = _overridden(cls, name, owner, named)
+    if base is None:
+        return None
+    hidden = [each for each in base.parameters if each.name not in named]
+    says_more = any(each.name in base.hints or each.name in base.markers for each in hidden)
+    if not says_more:
+        return None
+
+    leading = [each for each in named.values() if each.kind is not Parameter.KEYWORD_ONLY]
+    begins_alike = [each.name for each in leading] == [each.name for each in base.parameters[: len(leading)]]
+    decorator_may_supply_some = bool(leading) and is_decorated(override)
+    if decorator_may_supply_some or not begins_alike:
+        warn_once(owner, name, _HIDDEN_BY_OVERRIDE)
+        return None
+
+    # A decorator supplies an argument that could not be sent. An adapter makes it from one of the caller's.
+    unsendable = {key for key, hint in base.hints.items() if not base.has_decorated_base and not _is_supported(hint)}
+    hints = {key: hint for key, hint in base.hints.items() if key not in unsendable}
+    hints |= {key: hint for key, hint in own_hints.items() if key == "return" or key in named}
+    return Method(
+        [*named.values(), *hidden],
+        hints,
+        markers={key: marker for key, marker in base.markers.items() if key not in named},
+        is_generator=_is_generator(override) or base.is_generator,
+        has_decorated_base=base.has_decorated_base,
+        # A decorator further down cannot supply what an override in between names and passes on.
+        named_count=max(len(leading), base.named_count if base.has_decorated_base else 0),
+        unsendable=base.unsendable | unsendable,
+        inherited={each.name for each in hidden},
+        distant=base.inherited - named.keys(),
+    )
+
+
+def _overridden(cls: type, name: str, owner: type, named: Container[str]) -> Method | None:
+    """Return the nearest method behind that of ``owner`` which does not merely forward the ``named`` parameters."""
+    for base in cls.__mro__[cls.__mro__.index(owner) + 1 :]:
         if name not in vars(base) or not callable(version := getattr(base, name)):
             continue
         try:
             parameters, hints = _describe_method(cls, name, base)
         except (NameError, TypeError, ValueError):  # The base is a library's, whose hints need not exist at run time.
             return None
-        if _forwards(parameters, hints) and all(each.name in named or each.kind in _VARIABLE for each in parameters):
-            continue
-
-        hidden = [each for each in parameters if each.name not in named]
-        markers = _markers_of(version, hidden)
-        says_more = bool(markers) or any(each.name in hints for each in hidden)
-        begins_alike = leading == [each.name for each in parameters[: len(leading)]]
-        if not says_more:
-            return None
-        if may_be_supplied or not begins_alike:
-            warn_once(cls, name, _HIDDEN_BY_OVERRIDE)
-            return None
-
-        # A decorator supplies an argument that could not be sent. An adapter makes it from one of the caller's.
-        unsendable = {key for key, hint in hints.items() if not is_decorated(version) and not _is_supported(hint)}
-        hints = {key: hint for key, hint in hints.items() if key not in unsendable}
-        hints |= {key: hint for key, hint in own_hints.items() if key == "return" or key in named}
-        return ForwardingSignature(
-            name,
-            [*named.values(), *hidden],
-            hints,
-            markers,
-            is_generator=_is_generator(getattr(cls, name)) or _is_generator(version),
-            has_decorated_base=is_decorated(version),
-            named_count=len(leading),
-            unsendable_count=len(list(itertools.takewhile(unsendable.__contains__, (each.name for each in hidden)))),
+        if _forwards(parameters, hints):
+            if all(each.name in named or each.kind in _VARIABLE for each in parameters):
+                continue
+            if expanded := _expanded(cls, name, base, parameters, hints):
+                return _as_base(expanded, parameters, is_decorated(version))
+        return Method(
+            parameters, hints, _markers_of(version, parameters), _is_generator(version), is_decorated(version)
         )
     return None
+
+
+def _as_base(expanded: Method, own: list[Parameter], has_decorator: bool) -> Method:
+    """Return an expanded override as one above it can call it. Without ``*args``, it passes on only keywords."""
+    takes_args = any(each.kind is Parameter.VAR_POSITIONAL for each in own)
+    parameters = []
+    for each in expanded.parameters:
+        needs_keyword = not takes_args and each.name in expanded.inherited and each.kind not in _VARIABLE
+        parameters.append(each.replace(kind=Parameter.KEYWORD_ONLY) if needs_keyword else each)
+    parameters.sort(key=lambda each: each.kind is Parameter.KEYWORD_ONLY)
+    has_decorated_base = expanded.has_decorated_base or has_decorator
+    return dataclasses.replace(expanded, parameters=parameters, has_decorated_base=has_decorated_base)
 
 
 def _is_supported(hint: Any) -> bool:

@@ -41,6 +41,9 @@ class Unsendable(Hint):
     def describes(self, value: object) -> bool:
         return False
 
+    def fits(self, data: object) -> bool:
+        return False
+
     def load(self, *args: Any, **options: Any) -> Any:
         raise InvalidArgument(self._message)
 

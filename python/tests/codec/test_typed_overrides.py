@@ -252,3 +252,48 @@ def test_a_partialmethod_is_reported_once(remote, caplog):
 
     remote(Doubling)
     assert caplog.text.count("Doubling.double are neither converted nor checked") == 1
+
+
+def logged(base):
+    class Stacked(base):
+        def total(self, *args, **kwargs):
+            return super().total(*args, **kwargs)
+
+    return Stacked
+
+
+class Further(Partly):
+    def total(self, price, count, *args, verbose=False, **kwargs):
+        return super().total(price, count, *args, **kwargs)
+
+
+@pytest.mark.parametrize("base", [Partly, Twice, Further, logged(Partly)])
+def test_stacked_overrides_inherit_the_hints(remote, base):
+    total = remote(logged(base))
+    assert total(Decimal("2.50"), "2") == total(price=Decimal("2.50"), count="2") == 5
+    pytest.raises(pc.InvalidArgument, total, Decimal("2.50"), -1).match("count")
+    pytest.raises(pc.InvalidArgument, total, 2, 1, fee=-1).match("fee")
+
+
+def test_stacked_overrides_may_move_arguments_and_drop_none(remote):
+    @pc.typed
+    class Till:
+        def total(self, item: str, currency: str, count: int = 1) -> str:
+            return f"{count} {item} in {currency}"
+
+    class InEuros(Till):
+        def total(self, item, *args, **kwargs):
+            given = {name: value for name, value in kwargs.items() if value is not None}
+            return super().total(item, "EUR", *args, **given)
+
+    total = remote(logged(InEuros))
+    assert total("tea", 2) == "2 tea in EUR"
+    assert total("tea", count=None) == "1 tea in EUR"
+    pytest.raises(pc.InvalidArgument, total, None, 2).match("item")
+    pytest.raises(pc.InvalidArgument, total, "tea", count="many").match("count")
+
+    class Guarded(InEuros):
+        def total(self, *args):
+            return super().total(*args[2:])
+
+    assert remote(Guarded)("user", "token", "tea") == "1 tea in EUR"
