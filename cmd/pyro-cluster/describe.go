@@ -26,7 +26,9 @@ func newDescribe(g *globals) *cobra.Command {
 		Long: `describe lists the methods and attributes of an object, or of a member of an object group.  OBJECT is a URI as for "pyro-cluster call".
 
 Servers in Go publish the types of parameters, too.  They know the names of parameters if they were registered with them, and descriptions of
-methods if these were given, which code of "pyro-cluster gen" does.  Servers in Python publish only the names of methods and attributes.`,
+methods if these were given, which code of "pyro-cluster gen" does.  Servers with the Python package publish parameters and type hints, but no
+values of defaults and no docstrings.  Stock Pyro servers publish only the names of methods and attributes, and so do the nodes for a replicated
+Python object.`,
 		Example: "  pyro-cluster describe PYRONAME:jokegen\n  pyro-cluster describe PYRO:bank@db1.example.org:7000 -o json",
 		Args:    exactly("OBJECT"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -154,7 +156,7 @@ func (d *described) write(w io.Writer) {
 		from += fmt.Sprintf(", one of %d servers", d.members)
 	}
 	class := ""
-	if d.details != nil {
+	if d.details != nil && d.details.Class != "" {
 		class = " (" + printableText(d.details.Class) + ")"
 	}
 	fmt.Fprintf(w, "%s%s at %s\n", d.name, class, from)
@@ -184,8 +186,10 @@ func (d *described) write(w io.Writer) {
 	if len(d.meta.Attrs) > 0 {
 		fmt.Fprintf(w, "\nAttributes:\n  %s\n", strings.Join(d.meta.Attrs, ", "))
 	}
-	if d.details == nil {
-		fmt.Fprint(w, "\nThis server does not publish parameters and descriptions; those in Python never do.\n")
+	if d.isReplicated() {
+		fmt.Fprint(w, "\nThe nodes do not know the parameters.  Describe a member from \"pyro-cluster replicate status\", or see the web UI.\n")
+	} else if d.details == nil {
+		fmt.Fprint(w, "\nThis server does not publish parameters and descriptions.\n")
 	}
 }
 

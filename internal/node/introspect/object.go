@@ -20,6 +20,6 @@ func Object(ctx context.Context, uri python.URI, opts core.ProxyOptions) (core.M
 	if err != nil {
 		return meta, nil, err
 	}
-	found, err := details.Ask(ctx, uri, opts)
+	found, err := details.AskForDisplay(ctx, uri, opts)
 	return meta, found, err
 }

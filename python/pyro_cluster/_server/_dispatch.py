@@ -115,7 +115,7 @@ class Dispatcher:
                 "ping": lambda: None,
                 "registered": lambda: list(self._builtins),
                 "info": lambda: f"{core.DAEMON_NAME} of pyro-cluster, serving {name}",
-                "get_metadata": lambda objectId: self.metadata(objectId),
+                "get_metadata": lambda objectId, details=False: self.metadata(objectId, details),
                 "get_next_stream_item": self.iterators.next,
                 "close_stream": lambda streamId: self.iterators.close(streamId, by_request=True),
             },
@@ -127,15 +127,19 @@ class Dispatcher:
     def serves(self, target: str) -> bool:
         return target in self._builtins
 
-    def metadata(self, target: str) -> dict[str, set[str]]:
+    def metadata(self, target: str, details: bool = False) -> dict[str, Any]:
         if not self.serves(target):
             raise errors.DaemonError("unknown object")
         interface = self.interface if target == self.name else Interface({}, {})
-        return {
+        metadata: dict[str, Any] = {
             "methods": {*interface.methods, *self._builtins[target]},
             "oneway": interface.oneway,
             "attrs": set(interface.properties),
         }
+        if details:
+            # Go servers use the key "details". A gateway that finds a signature there no longer asks for masks.
+            metadata["signatures"] = interface.description
+        return metadata
 
     def dispatch(self, connection: Connection, request: Any) -> bytes:
         """Run a request in a fresh context, and return the reply. The reply to a one-way request must not be sent."""

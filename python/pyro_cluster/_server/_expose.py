@@ -18,6 +18,7 @@ from .._codec._plain_defaults import use_plain_defaults, use_plain_defaults_in_s
 from .._codec._signature import Signature
 from ._atomic import atomic_requests
 from ._class_mark import ClassMark
+from ._description import describe_methods
 
 T = TypeVar("T", bound=type)
 
@@ -90,6 +91,7 @@ class Interface:
     """The signatures of a typed class, keyed by the request's method and the member's name."""
     atomic: set[tuple[str, str]] = field(default_factory=set)
     """The requests that are transactions, as pairs like the keys of ``signatures``."""
+    served: type = object
 
     @classmethod
     def of(cls, served: type) -> Interface:
@@ -99,7 +101,7 @@ class Interface:
         if is_typed(served):
             use_plain_defaults(served)
             signatures = signatures_of(served, methods, properties)
-        return cls(methods, properties, signatures, atomic_requests(served, methods, properties))
+        return cls(methods, properties, signatures, atomic_requests(served, methods, properties), served)
 
     @classmethod
     def _members(cls, served: type) -> Interface:
@@ -130,6 +132,11 @@ class Interface:
     @property
     def oneway(self) -> set[str]:
         return {name for name, method in self.methods.items() if getattr(method, "_pyroOneway", False)}
+
+    @functools.cached_property
+    def description(self) -> dict[str, str]:
+        """The signature of each method, as text for people."""
+        return describe_methods(self.served, self.methods)
 
     def operation(self, method: str, args: Any, kwargs: Any, notes: Notes | None = None) -> tuple[str, Operation]:
         """Return the member that a request names, and what to do with it."""

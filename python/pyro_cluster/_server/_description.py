@@ -1,0 +1,101 @@
+"""The signatures of a served class as text, for ``pyro-cluster describe`` and the web UI.
+
+Whoever may list the methods can read them. So they have no value of a default and no ``Annotated`` metadata, either of
+which may be a secret. A part of a hint that is not recognized is shown as ``...``, and never by its ``repr``.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import enum
+import inspect
+import re
+import sys
+import types
+import typing
+from collections.abc import Mapping
+from inspect import Parameter
+from typing import Any
+
+from .._codec._shapes._markers import is_field
+
+# A hint without commas, quotes and calls has no room for metadata.
+_ONLY_NAMES = re.compile(r"[\w.\[\]| ]+")
+
+
+class _Text(str):
+    """Text that ``inspect`` prints without quotes."""
+
+    __repr__ = str.__str__
+
+
+def describe_methods(cls: type, methods: Mapping[str, Any]) -> dict[str, str]:
+    """Return the signatures by name, such as ``(seat: int, minutes: float = ...) -> Hold``."""
+    signatures = {}
+    for name, method in methods.items():
+        with contextlib.suppress(Exception):  # For example, the method of an extension may have no signature.
+            is_static = isinstance(inspect.getattr_static(cls, name), staticmethod)
+            takes_self = not is_static and not hasattr(method, "__self__")
+            signatures[name] = _describe(types.MethodType(method, cls) if takes_self else method)
+    return signatures
+
+
+def _describe(method: Any) -> str:
+    if sys.version_info >= (3, 14):
+        from annotationlib import Format
+
+        signature = inspect.signature(method, annotation_format=Format.FORWARDREF)
+    else:
+        signature = inspect.signature(method)
+    namespace = getattr(inspect.unwrap(method), "__globals__", {})
+    parameters = [
+        each.replace(annotation=_shown_hint(each.annotation, namespace), default=_shown_default(each.default))
+        for each in signature.parameters.values()
+    ]
+    result = _shown_hint(signature.return_annotation, namespace)
+    # The validation would refuse a required Field that follows an optional parameter.
+    return str(inspect.Signature(parameters, return_annotation=result, __validate_parameters__=False))
+
+
+def _shown_default(default: Any) -> object:
+    is_required = default is Parameter.empty or (is_field(default) and default.is_required())
+    return Parameter.empty if is_required else _Text("...")
+
+
+def _shown_hint(hint: Any, namespace: dict[str, Any]) -> object:
+    if hint is Parameter.empty:
+        return hint
+    # A hint may name a class that is imported only for type checking. It then stays unresolved.
+    with contextlib.suppress(NameError):
+        try:
+            holder = types.SimpleNamespace(__annotations__={"hint": hint})
+            hint = typing.get_type_hints(holder, namespace, {})["hint"]
+        except (SyntaxError, TypeError, AttributeError):  # An untyped class may have any annotation, such as prose.
+            return Parameter.empty
+    return _Text(_text_of(hint))
+
+
+def _text_of(hint: Any) -> str:
+    origin, args = typing.get_origin(hint), typing.get_args(hint)
+    if hint is None or hint is types.NoneType:
+        return "None"
+    if isinstance(hint, typing.ForwardRef):
+        return _text_of(hint.__forward_arg__)
+    if isinstance(hint, str):
+        return hint if _ONLY_NAMES.fullmatch(hint) else "..."
+    if origin is typing.Annotated:
+        return _text_of(args[0])
+    if origin is typing.Literal:
+        return f"Literal[{', '.join(map(_text_of_literal, args))}]"
+    if origin in (typing.Union, types.UnionType):
+        return " | ".join(map(_text_of, args))
+    if args:
+        return f"{_text_of(origin)}[{', '.join(map(_text_of, args))}]"
+
+    name = getattr(hint, "__name__", "...")
+    # Pydantic writes the arguments of a generic model into its name, with their metadata.
+    return name if _ONLY_NAMES.fullmatch(name) else f"{name.partition('[')[0]}[...]"
+
+
+def _text_of_literal(value: object) -> str:
+    return f"{type(value).__name__}.{value.name}" if isinstance(value, enum.Enum) else repr(value)
