@@ -124,7 +124,7 @@ clean: ## remove what the other targets made
 ##@ Slower tests: the stages of .ci/run and of "make before-release"
 
 STAGES = test-race test-long test-faults test-power test-stopping test-gray test-events test-security test-stalls api released-guides test-upgrade test-million \
-  test-slow-path test-pythons test-applications test-postgres test-examples test-suites test-java test-page \
+  test-modes test-slow-path test-pythons test-applications test-postgres test-examples test-suites test-java test-page \
   test-localhost6 test-machines test-tools test-install test-deb lint-workflows cross test-macos test-windows
 
 .PHONY: before-release
@@ -227,6 +227,10 @@ test-python-states:
 	@scripts/python.sh oldest
 	@scripts/python.sh newest
 	.cache/python-newest/bin/python python/tests/state/between_pythons.py .cache/python-oldest/bin/python .cache/python-newest/bin/python
+
+.PHONY: test-modes
+test-modes: build venv ## what a Python method and its caller observe, in every mode and with every client (MODES='-k mtls_atomic')
+	ALL_MODES=1 scripts/in-memory.sh $(PYTEST) -n 3 python/tests/modes $(MODES)
 
 .PHONY: test-slow-path
 test-slow-path: build venv ## the tests of Python's proxies and its simulation again, without the fast paths

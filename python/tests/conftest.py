@@ -13,6 +13,8 @@ from pyro_cluster.testing import LocalCluster
 
 ROOT = Path(__file__).parents[2]
 
+pytest.register_assert_rewrite("mode_probes")
+
 # These tests need Wine, or a network of their own. They run only if their folder is named, as "make test-windows" and
 # "make test-security" do.
 collect_ignore = ["windows", "security"]

@@ -27,7 +27,6 @@ from pyro_cluster.testing import LocalCluster
 from things import BOUND
 from waiting import wait_until
 
-CORRELATION_ID = uuid.UUID(int=7)
 SESSION = contextvars.ContextVar("session", default=None)
 
 
@@ -94,9 +93,6 @@ class Shop:
         has_own_id = context.correlation_id.hex == call.id
         known = context.msg_flags, context.serializer_id, sorted(context.annotations), context.client_sock_addr[0]
         return repr((call.caller, 0 < call.time_left <= BOUND + 1, has_own_id, *known))
-
-    def correlation(self):
-        return str(current_context.correlation_id)
 
     def annotate(self):
         current_context.response_annotations["NOTE"] = b"thanks"
@@ -389,24 +385,6 @@ def test_a_call_that_has_queued_takes_the_fast_path(shared_cluster, slow_calls):
     with served(shared_cluster.address, Shop) as (name, _):
         assert asyncio.run(main()) == list(range(1, 101))
     assert slow_calls["client", name] < 30
-
-
-def test_the_context_of_the_caller_travels(shared_cluster, monkeypatch):
-    with served(shared_cluster.address, Shop) as (name, _), pc.connect(shared_cluster.address) as cluster:
-        proxy = cluster.proxy(name, timeout=BOUND)
-        assert len({proxy.correlation() for _ in range(3)}) == 3
-        monkeypatch.setattr(current_context, "correlation_id", CORRELATION_ID)
-        assert proxy.correlation() == str(CORRELATION_ID)
-
-        for _ in range(2):
-            proxy.annotate()
-            assert current_context.response_annotations == {"NOTE": b"thanks"}
-            proxy.correlation()
-            assert current_context.response_annotations == {}
-
-        assert "USER" not in proxy.context()
-        monkeypatch.setattr(current_context, "annotations", {"USER": b"ann"})
-        assert "USER" in proxy.context()
 
 
 def test_the_reply_to_a_cancelled_call_reaches_no_other(address):

@@ -50,14 +50,6 @@ class Service:
         self.task = asyncio.create_task(work())
         return pc.current_call().id
 
-    def items(self):
-        try:
-            yield pc.current_call().id
-            yield pc.current_call().id
-            yield
-        finally:
-            self.seen.put(identity()[0])
-
 
 @pytest.fixture(scope="module")
 def served(shared_cluster):
@@ -98,13 +90,6 @@ def test_task_keeps_its_call(service, proxy):
     call_id = proxy.start_task()
     service.go_on.set()
     assert service.seen.get(timeout=BOUND) == call_id
-
-
-def test_iterator_keeps_its_call(service, proxy):
-    items = proxy.items()
-    first, second = next(items), next(items)
-    items.close()
-    assert first == second == service.seen.get(timeout=BOUND)
 
 
 def test_finalizer_gets_a_key_while_its_thread_takes_one(monkeypatch):

@@ -13,11 +13,17 @@ blocking_only = pytest.mark.parametrize("connect", ["blocking"], indirect=True)
 
 @contextlib.contextmanager
 def asyncio_connect():
+    with loop_in_thread() as loop:
+        yield Blocking(loop, pc.aio.connect)
+
+
+@contextlib.contextmanager
+def loop_in_thread():
     loop = asyncio.new_event_loop()
     thread = threading.Thread(target=loop.run_forever, daemon=True)
     thread.start()
     try:
-        yield Blocking(loop, pc.aio.connect)
+        yield loop
     finally:
         loop.call_soon_threadsafe(loop.stop)
         thread.join()
