@@ -465,11 +465,3 @@ def test_a_factory_may_return_another_type_than_its_hint(service, hint, default,
     assert service.result(Job, Job()).owner == default
     forged = Job.model_construct(_fields_set=set(), owner=8)
     pytest.raises(TypeError, service.argument, Job, forged).match(r"value\.owner")
-
-
-def test_a_constraint_that_does_not_suit_the_type_refuses_no_generated_value(service):
-    class Row(BaseModel):
-        id: uuid.UUID = Field(default_factory=uuid.uuid4, max_length=36)
-
-    row = Row()
-    assert service.argument(Row, row) == row

@@ -63,14 +63,6 @@ class Conversion:
         """Raise pydantic's ValidationError if a value breaks a constraint of the field or of the configuration."""
         self._constrained_adapter.validate_python([value], strict=False, by_name=True)
 
-    def can_check(self, value: object) -> bool:
-        """Report whether pydantic can apply the constraints to a value. It cannot apply ``max_length`` to a UUID."""
-        try:
-            self.check_constraints(value)
-        except (TypeError, ValueError) as error:
-            return isinstance(error, ValueError)
-        return True
-
     def __call__(self, value: object) -> Any:
         """Return the value as it is if it cannot be converted."""
         try:

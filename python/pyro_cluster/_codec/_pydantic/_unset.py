@@ -281,9 +281,6 @@ class UnsetFields:
                 field.convert.check_constraints(sent)
             except ValueError as error:
                 raise Mismatch(explained(error).args[0], f".{field.name}") from None
-            except TypeError:
-                if field.convert.can_check(made):  # Then the fault lies with the sender's value.
-                    raise
         object.__setattr__(value, field.name, sent)
 
 
