@@ -117,7 +117,9 @@ class ForwardingSignature(Signature):
         # If nothing can have been supplied, another pairing would only let a wrong argument pass.
         may_be_supplied = bool(first.mismatches) or (self._has_decorated_base and self._needs_first_argument)
         likely = self._parameters.likely(pairings, args) if may_be_supplied else [first]
-        if self._unsendable_count:  # This comes last, since the override may also make them from the caller's data.
+        # The override may also make its unsendable arguments from the caller's. So only a wrong type, and no broken
+        # constraint, shows that it supplies them.
+        if self._unsendable_count and not _have_hinted_types(args, first.hints):
             shifted = self._parameters.hints(len(args), kwargs, supplied=self._unsendable_count)
             likely += [each for each in pairings if each.hints == shifted and each not in likely]
         return [each.hints[start:] for each in likely]
@@ -128,9 +130,13 @@ class ForwardingSignature(Signature):
         Releases up to 0.8 checked no distant parameter, so such calls work on plain data, and must not be refused.
         """
         hints = self._parameters.hints(len(args), kwargs)
-        may_be_shifted = not all(hint.fits(data) for hint, data in zip(hints, args, strict=False))
+        may_be_shifted = not _have_hinted_types(args, hints)
         stays_plain = [may_be_shifted] * len(args) + [data is None for data in kwargs.values()]
         return [
             ANY if is_plain and hint in self._distant_hints else hint
             for hint, is_plain in zip(hints, stays_plain, strict=True)
         ]
+
+
+def _have_hinted_types(args: Sequence[Any], hints: Sequence[Hint]) -> bool:
+    return all(hint.fits(data) for hint, data in zip(hints, args, strict=False))

@@ -297,3 +297,16 @@ def test_stacked_overrides_may_move_arguments_and_drop_none(remote):
             return super().total(*args[2:])
 
     assert remote(Guarded)("user", "token", "tea") == "1 tea in EUR"
+
+
+def test_a_broken_constraint_is_no_sign_of_a_supplied_argument(remote):
+    class Account:
+        def total(self, link: socket.socket, count: PositiveInt, fee: int = 0) -> int:
+            return count
+
+    @pc.typed
+    class Connecting(Account):
+        def total(self, *args):
+            return super().total(None, *args[1:])
+
+    pytest.raises(pc.InvalidArgument, remote(Connecting), 8080, -5).match("count")
