@@ -66,6 +66,11 @@ class ForwardingSignature(Signature):
         leading_unsendable = itertools.takewhile(method.unsendable.__contains__, positional[method.named_count :])
         self._unsendable_count = len(list(leading_unsendable))
         self._distant_hints = [self._parameters.by_name[each] for each in method.distant]
+        self._required_hints = [
+            self._parameters.by_name[each.name]
+            for each in parameters
+            if each.default is Parameter.empty and each.kind <= Parameter.POSITIONAL_OR_KEYWORD
+        ]
         self._needs_first_argument = parameters[0].default is Parameter.empty
         self._has_warned = False
 
@@ -117,12 +122,24 @@ class ForwardingSignature(Signature):
         # If nothing can have been supplied, another pairing would only let a wrong argument pass.
         may_be_supplied = bool(first.mismatches) or (self._has_decorated_base and self._needs_first_argument)
         likely = self._parameters.likely(pairings, args) if may_be_supplied else [first]
+        if self._may_move_only_distant(first.hints):
+            return [self._with_distant_from(each.hints, first.hints)[start:] for each in likely]
+
         # The override may also make its unsendable arguments from the caller's. So only a wrong type, and no broken
         # constraint, shows that it supplies them.
         if self._unsendable_count and not _have_hinted_types(args, first.hints):
             shifted = self._parameters.hints(len(args), kwargs, supplied=self._unsendable_count)
             likely += [each for each in pairings if each.hints == shifted and each not in likely]
         return [each.hints[start:] for each in likely]
+
+    def _may_move_only_distant(self, given: list[Hint]) -> bool:
+        """Report whether a lower override gets all that it requires, so that only what it passes on can move."""
+        if not self._distant_hints or self._unsendable_count:
+            return False
+        return all(hint in given or hint in self._distant_hints for hint in self._required_hints)
+
+    def _with_distant_from(self, shifted: list[Hint], hints: list[Hint]) -> list[Hint]:
+        return [other if hint in self._distant_hints else hint for hint, other in zip(hints, shifted, strict=True)]
 
     def _lenient_hints(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> list[Hint]:
         """Return the hints for stacked overrides that may supply or remove an argument, or drop a None.

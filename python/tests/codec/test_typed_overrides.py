@@ -310,3 +310,18 @@ def test_a_broken_constraint_is_no_sign_of_a_supplied_argument(remote):
             return super().total(None, *args[1:])
 
     pytest.raises(pc.InvalidArgument, remote(Connecting), 8080, -5).match("count")
+
+
+def test_a_stack_checks_what_its_lower_override_names(remote):
+    @pc.typed
+    class Till:
+        def total(self, count: PositiveInt, user: int) -> int:
+            return count
+
+    class OfOneUser(Till):
+        def total(self, count, *args):
+            return super().total(count, *args, user=1)
+
+    total = remote(logged(OfOneUser))
+    assert total(5) == 5
+    pytest.raises(pc.InvalidArgument, total, -5).match("count")
