@@ -152,7 +152,11 @@ def _as_base(expanded: Method, own: list[Parameter], has_decorator: bool) -> Met
         parameters.append(each.replace(kind=Parameter.KEYWORD_ONLY) if needs_keyword else each)
     parameters.sort(key=lambda each: each.kind is Parameter.KEYWORD_ONLY)
     has_decorated_base = expanded.has_decorated_base or has_decorator
-    return dataclasses.replace(expanded, parameters=parameters, has_decorated_base=has_decorated_base)
+    # The override takes None for these whatever their hints say, so they need the lenient checks too.
+    optional = {each.name for each in own if each.kind is Parameter.KEYWORD_ONLY and each.default is None}
+    return dataclasses.replace(
+        expanded, parameters=parameters, has_decorated_base=has_decorated_base, inherited=expanded.inherited | optional
+    )
 
 
 def _is_supported(hint: Any) -> bool:

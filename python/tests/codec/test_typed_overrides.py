@@ -325,3 +325,15 @@ def test_a_stack_checks_what_its_lower_override_names(remote):
     total = remote(logged(OfOneUser))
     assert total(5) == 5
     pytest.raises(pc.InvalidArgument, total, -5).match("count")
+
+
+def test_a_stack_takes_none_where_that_is_the_default_of_its_lower_override(remote):
+    class Lower(Shop):
+        def total(self, *args, count=None):
+            return super().total(*args, count=count or 1)
+
+    class Upper(Lower):
+        def total(self, price, **kwargs):
+            return super().total(price, **kwargs)
+
+    assert remote(Upper)(2, count=None) == 2
