@@ -465,3 +465,17 @@ def test_a_factory_may_return_another_type_than_its_hint(service, hint, default,
     assert service.result(Job, Job()).owner == default
     forged = Job.model_construct(_fields_set=set(), owner=8)
     pytest.raises(TypeError, service.argument, Job, forged).match(r"value\.owner")
+
+
+@pytest.mark.filterwarnings("ignore::pyro_cluster.ValueChangedWarning")
+def test_no_later_attempt_overrules_a_validator_that_reads_wire_forms(service):
+    booked = Patch()
+
+    def refuse_booked(patches):
+        assert str(booked.key) not in [each.get("key") for each in patches], "it is booked already"
+        return patches
+
+    class Batch(BaseModel):
+        patches: Annotated[list[Patch], pydantic.BeforeValidator(refuse_booked)]
+
+    pytest.raises(TypeError, service.argument, Batch, Batch.model_construct(patches=[booked])).match("booked already")

@@ -163,9 +163,12 @@ class Validated(Wrapper):
         except Exception as error:  # noqa: BLE001 - validators raise all kinds
             first_error = error
 
+        has_only_wrong_types = False
         if reading.notes.has_unset_fields:  # Otherwise this attempt is the same as the next.
-            with contextlib.suppress(Exception):
+            try:
                 return run(CONVERTING)
+            except Exception as error:  # noqa: BLE001
+                has_only_wrong_types = _refuses_only_types(error)
         try:
             value = run(WITHOUT_GENERATED)
         except Exception as error:  # noqa: BLE001
@@ -177,8 +180,10 @@ class Validated(Wrapper):
         generated_may_be_set = reading.notes.has_unset_fields and _succeeds(lambda: run(CONTROL, may_recreate=False))
         if not generated_may_be_set:
             return value
-        with contextlib.suppress(Exception):
-            return run(LOADED)
+        # A validator that has refused the wire form of a value might not recognize it as an object.
+        if has_only_wrong_types:
+            with contextlib.suppress(Exception):
+                return run(LOADED)
         raise explained(first_error)
 
     def _is_too_strict(self, faults: list[Any]) -> bool:
@@ -243,6 +248,11 @@ class Checked(Wrapper):
             return None if value is None else adapter.validate_python(value)
         except (TypeError, ValueError) as error:
             raise explained(error) from None
+
+
+def _refuses_only_types(error: Exception) -> bool:
+    kinds = [fault["type"] for fault in details(error)]
+    return bool(kinds) and all(kind.endswith("_type") or kind == "is_instance_of" for kind in kinds)
 
 
 def _succeeds(run: Callable[[], object]) -> bool:
