@@ -479,3 +479,12 @@ def test_no_later_attempt_overrules_a_validator_that_reads_wire_forms(service):
         patches: Annotated[list[Patch], pydantic.BeforeValidator(refuse_booked)]
 
     pytest.raises(TypeError, service.argument, Batch, Batch.model_construct(patches=[booked])).match("booked already")
+
+
+@pytest.mark.filterwarnings("ignore::pyro_cluster.ValueChangedWarning")
+def test_a_serializer_that_only_formats_lets_no_validator_change_a_generated_value(service):
+    class Taxed(Fee):
+        write = pydantic.field_serializer("fee")(lambda fee: f"{fee:.2f}")
+        add_tax = pydantic.field_validator("fee")(lambda fee: fee * Decimal("1.19"))
+
+    assert service.argument(Taxed, Taxed()).fee == Decimal("2.50")

@@ -15,6 +15,7 @@ from __future__ import annotations
 
 import collections
 import contextlib
+import copy
 import dataclasses
 from collections import abc
 from typing import Annotated, Any, get_origin
@@ -242,7 +243,7 @@ class UnsetFields:
     def _needs_decoding(self, model: Model, field: ModelField, value: Any, item: Any) -> bool:
         """Report whether a field's type alone cannot read its data, or would misread what the serializer writes."""
         try:
-            field.load_unvalidated(item, self._reading)
+            sent = field.load_unvalidated(item, self._reading)
         except Mismatch:
             return True
 
@@ -251,8 +252,17 @@ class UnsetFields:
         if field.shape.has_models or not field.convert.keeps(current):
             return False
         include = None if model.has_own_form else {field.name}
+
+        def write(content: object) -> Any:
+            trial = copy.copy(value)
+            object.__setattr__(trial, field.name, content)
+            return in_lists_and_seconds(serialized(model.cls, trial, include=include)[field.key])
+
+        with contextlib.suppress(Exception):
+            if not are_equal(write(current), item) and are_equal(write(field.convert(sent)), item):
+                return False  # The serializer only rounds or formats, and the validators do not undo that.
         try:
-            written = in_lists_and_seconds(serialized(model.cls, value, include=include)[field.key])
+            written = write(current)
             loaded, again = (field.convert(field.load_unvalidated(written, self._reading)) for _ in range(2))
         except Exception:  # noqa: BLE001 - a serializer may need something that only the sender has
             return False
