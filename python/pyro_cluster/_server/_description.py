@@ -6,6 +6,7 @@ which may be a secret. A part of a hint that is not recognized is shown as ``...
 
 from __future__ import annotations
 
+import ast
 import contextlib
 import enum
 import inspect
@@ -19,7 +20,7 @@ from typing import Any
 
 from .._codec._shapes._markers import is_field
 
-# A hint without commas, quotes and calls has no room for metadata.
+# A name without commas, quotes and calls has no room for metadata.
 _ONLY_NAMES = re.compile(r"[\w.\[\]| ]+")
 
 
@@ -62,39 +63,66 @@ def _shown_default(default: Any) -> object:
     return Parameter.empty if is_required else _Text("...")
 
 
-def _shown_hint(hint: Any, namespace: dict[str, Any]) -> object:
-    if hint is Parameter.empty:
-        return hint
-    # A hint may name a class that is imported only for type checking. It then stays unresolved.
-    with contextlib.suppress(NameError):
+def _shown_hint(hint: Any, namespace: Mapping[str, Any]) -> object:
+    return hint if hint is Parameter.empty else _Text(_Hints(namespace).text_of(hint))
+
+
+class _Hints:
+    """Writes the hints of a module.
+
+    A hint in a string is parsed, and never evaluated. It may name a class that is imported only for type checking, and
+    ``typing`` would cache the result for all modules that have the same forward reference.
+    """
+
+    def __init__(self, namespace: Mapping[str, Any]) -> None:
+        self._namespace = namespace
+
+    def text_of(self, hint: Any) -> str:
+        origin, args = typing.get_origin(hint), typing.get_args(hint)
+        if hint is None or hint is types.NoneType:
+            return "None"
+        if isinstance(hint, typing.ForwardRef):
+            return self._text_of_source(hint.__forward_arg__)
+        if isinstance(hint, str):
+            return self._text_of_source(hint)
+        if origin is typing.Annotated:
+            return self.text_of(args[0])
+        if origin is typing.Literal:
+            return f"Literal[{', '.join(map(_text_of_literal, args))}]"
+        if origin in (typing.Union, types.UnionType):
+            return " | ".join(map(self.text_of, args))
+        if args:
+            return f"{self.text_of(origin)}[{', '.join(map(self.text_of, args))}]"
+
+        name = getattr(hint, "__name__", "...")
+        # Pydantic writes the arguments of a generic model into its name, with their metadata.
+        return name if _ONLY_NAMES.fullmatch(name) else f"{name.partition('[')[0]}[...]"
+
+    def _text_of_source(self, source: str) -> str:
         try:
-            holder = types.SimpleNamespace(__annotations__={"hint": hint})
-            hint = typing.get_type_hints(holder, namespace, {})["hint"]
-        except (SyntaxError, TypeError, AttributeError):  # An untyped class may have any annotation, such as prose.
-            return Parameter.empty
-    return _Text(_text_of(hint))
+            return self._text_of_node(ast.parse(source, mode="eval").body)
+        except SyntaxError:  # An untyped class may have any annotation, such as prose.
+            return "..."
 
+    def _text_of_node(self, node: ast.expr) -> str:
+        match node:
+            case ast.Name(name) | ast.Attribute(attr=name):
+                return name
+            case ast.Constant(value):
+                return self.text_of(value)
+            case ast.BinOp(left, ast.BitOr(), right):
+                return f"{self._text_of_node(left)} | {self._text_of_node(right)}"
+            case ast.Subscript(origin, ast.Tuple(args)):
+                return self._text_of_subscript(self._text_of_node(origin), args)
+            case ast.Subscript(origin, arg):
+                return self._text_of_subscript(self._text_of_node(origin), [arg])
+        return "..."
 
-def _text_of(hint: Any) -> str:
-    origin, args = typing.get_origin(hint), typing.get_args(hint)
-    if hint is None or hint is types.NoneType:
-        return "None"
-    if isinstance(hint, typing.ForwardRef):
-        return _text_of(hint.__forward_arg__)
-    if isinstance(hint, str):
-        return hint if _ONLY_NAMES.fullmatch(hint) else "..."
-    if origin is typing.Annotated:
-        return _text_of(args[0])
-    if origin is typing.Literal:
-        return f"Literal[{', '.join(map(_text_of_literal, args))}]"
-    if origin in (typing.Union, types.UnionType):
-        return " | ".join(map(_text_of, args))
-    if args:
-        return f"{_text_of(origin)}[{', '.join(map(_text_of, args))}]"
-
-    name = getattr(hint, "__name__", "...")
-    # Pydantic writes the arguments of a generic model into its name, with their metadata.
-    return name if _ONLY_NAMES.fullmatch(name) else f"{name.partition('[')[0]}[...]"
+    def _text_of_subscript(self, origin: str, args: list[ast.expr]) -> str:
+        if origin == "Annotated" or self._namespace.get(origin) is typing.Annotated:
+            return self._text_of_node(args[0])
+        texts = map(ast.unparse, args) if origin == "Literal" else map(self._text_of_node, args)
+        return f"{origin}[{', '.join(texts)}]"
 
 
 def _text_of_literal(value: object) -> str:

@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from fractions import Fraction
 
 T = TypeVar("T")
+Marked = Annotated
 Token = Annotated[str, "hidden"]
 
 
@@ -65,7 +66,14 @@ class TypedSeats(Seats):
 class OddSeats(Seats):
     def unresolved(self, share: "list[Fraction]", other: "Annotated[Fraction, 'hidden']"): ...
 
-    def prose(self, seat: "a hidden remark"): ...
+    def prose(self, seat: "a hidden remark", row: "hidden in prose"): ...  # noqa: F821
+
+    def as_text(
+        self,
+        side: "Literal['left', -1] | None",
+        row: "Marked[int, 'hidden']",
+        seat: "pydantic.constr(pattern='hidden')",
+    ) -> list["Seats"]: ...
 
 
 SIGNATURES = {
@@ -78,7 +86,11 @@ SIGNATURES = {
     "static": "(seat: int)",
     "of_class": "(seat: int)",
 }
-ODD_SIGNATURES = {"unresolved": "(share: list[Fraction], other: ...)", "prose": "(seat)"}
+ODD_SIGNATURES = {
+    "unresolved": "(share: list[Fraction], other: Fraction)",
+    "prose": "(seat: ..., row: ...)",
+    "as_text": "(side: Literal['left', -1] | None, row: int, seat: ...) -> list[Seats]",
+}
 
 
 def serve(nodes, obj, **options):
@@ -114,3 +126,12 @@ def test_a_replicated_object_shows_neither_its_nodes_nor_their_methods(shared_cl
         hold = f"hold{SIGNATURES['hold']}"
         assert hold in shared_cluster.run("describe", server.uri)
         wait_until(lambda: hold in page_of(shared_cluster, server.name))
+
+
+def test_no_hint_is_evaluated(shared_cluster, capsys):
+    class Noisy:
+        def hold(self, seat: "print('evaluated')"): ...
+
+    with serve(shared_cluster, Noisy()) as server:
+        assert "hold(seat" in shared_cluster.run("describe", server.uri)
+    assert "evaluated" not in capsys.readouterr().out
