@@ -30,8 +30,8 @@ TIMEOUT = "timeout"  # the code of a call whose time has run out
 OUTER_DEADLINE = contextvars.ContextVar[Callable[[], float] | None]("pyro_cluster.outer_deadline", default=None)
 """Set in a served call that passes its deadline on to the calls that it makes through proxies."""
 
-BLOCKS_OTHER_CALLS = contextvars.ContextVar("pyro_cluster.blocks_other_calls", default=False)
-"""Set in a served call for which others may have to wait: its server is replicated, or has ``max_concurrency``."""
+BLOCKS_OTHER_CALLS = contextvars.ContextVar[bool | None]("pyro_cluster.blocks_other_calls", default=None)
+"""Whether the served call is at a server that is replicated or has ``max_concurrency``. None outside a served call."""
 
 _CYCLE_HINT = "A served method has made this call: look for objects that call each other in a cycle"
 

@@ -44,7 +44,7 @@ async def _call(group: Group, call: Call) -> Any:
     group.used = call.started = now = time.monotonic()
     group.calls += 1
     call.deadline = now + call.timeout
-    if BLOCKS_OTHER_CALLS.get() or OUTER_DEADLINE.get():
+    if BLOCKS_OTHER_CALLS.get() is not None:
         _nest(group, call)
 
     slots = group.slots
@@ -86,7 +86,8 @@ def _nest(group: Group, call: Call) -> None:
         return  # Calls to the nodes are exempt, so that a cancelled method can still release its locks.
     if outer_deadline := OUTER_DEADLINE.get():
         call.nest(group.name, outer_deadline())
-    call.may_be_cycle = BLOCKS_OTHER_CALLS.get()
+    calls_replicated_object = group.metadata is not None and group.metadata.is_replicated
+    call.may_be_cycle = BLOCKS_OTHER_CALLS.get() or calls_replicated_object
 
 
 def _finish(group: Group, call: Call) -> None:

@@ -140,3 +140,12 @@ def test_a_call_of_a_client_that_times_out_does_not_mention_cycles(shared_cluste
         TROUBLES["dead server"](cluster)
     assert raised.value.code == "timeout"
     assert "cycle" not in str(raised.value)
+
+
+@pytest.mark.long
+def test_a_cycle_through_a_plain_server_is_mentioned(shared_cluster, monkeypatch):
+    bank, stock = (f"{name}-{uuid.uuid4().hex}" for name in ("bank", "stock"))
+    with pc.connect(shared_cluster.address, timeout=60) as cluster:
+        monkeypatch.setattr(Ring, "cluster", cluster)
+        with pc.Server(bank, Ring(), cluster=cluster, replicated=True), pc.Server(stock, Ring(), cluster=cluster):
+            pytest.raises(pc.PyroError, cluster.proxy(bank).visit, [stock, bank]).match("in a cycle")
