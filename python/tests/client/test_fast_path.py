@@ -94,9 +94,6 @@ class Shop:
         known = context.msg_flags, context.serializer_id, sorted(context.annotations), context.client_sock_addr[0]
         return repr((call.caller, 0 < call.time_left <= BOUND + 1, has_own_id, *known))
 
-    def annotate(self):
-        current_context.response_annotations["NOTE"] = b"thanks"
-
     @pc.idempotent
     def lose_first_reply(self):
         self.ids.append(pc.current_call().id)
@@ -350,7 +347,7 @@ def test_interceptors_cannot_tell_the_ways_apart(shared_cluster, monkeypatch, cl
 
     def observe(*slow_ends):
         nonlocal middle
-        events, fast_calls, describe = [], [], server_fast_path.describe
+        events, fast_calls, begin = [], [], server_fast_path.begin
         interceptors = [recorder(events, "outer"), intercept_with_middle, recorder(events, "inner")]
         with (
             monkeypatch.context() as patch,
@@ -358,7 +355,7 @@ def test_interceptors_cannot_tell_the_ways_apart(shared_cluster, monkeypatch, cl
             pc.connect(shared_cluster.address, interceptors=[annotate]) as cluster,
         ):
             without_fast_path(patch, *slow_ends)
-            patch.setattr(server_fast_path, "describe", lambda *args: fast_calls.append(None) or describe(*args))
+            patch.setattr(server_fast_path, "begin", lambda *args: fast_calls.append(None) or begin(*args))
             proxy = cluster.proxy(name, cls, timeout=BOUND)
             for middle, call in itertools.product(INTERCEPTORS, INTERCEPTED_CALLS):
                 events.append((middle, outcome(call, proxy, name)))
