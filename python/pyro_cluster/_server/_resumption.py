@@ -27,7 +27,7 @@ class Resumed:
     """Surrounds a step or the cleanup of an iterator.
 
     If that runs ``by_request`` of the reader, the annotations and the correlation id of that request win while it lasts.
-    What the iterator itself changes is kept, so that credentials which it has removed do not come back.
+    What the iterator itself changes is kept, so credentials that it has removed return only if they are sent again.
 
     It is a class, since ``contextlib.contextmanager`` sets ``__traceback__``, which a frozen exception refuses.
     """
