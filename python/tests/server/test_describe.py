@@ -71,7 +71,7 @@ class OddSeats(Seats):
     def as_text(
         self,
         side: "Literal['left', -1] | None",
-        row: "Marked[int, 'hidden']",
+        row: "Marked[int, 'hidden']",  # noqa: F821 (ruff does not know the alias)
         seat: "pydantic.constr(pattern='hidden')",
     ) -> list["Seats"]: ...
 
