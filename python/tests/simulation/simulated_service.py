@@ -153,7 +153,7 @@ class World:
 
     def remove_method(self, daemon, name):
         """Make a member one of an earlier version."""
-        del daemon._dispatcher._interface.methods[name]
+        del daemon._dispatcher.interface.methods[name]
 
     def freeze(self, member, at, seconds):
         self.at(at, lambda: self.interpreters[member].freeze(seconds))
