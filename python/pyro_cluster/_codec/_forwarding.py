@@ -122,7 +122,8 @@ class ForwardingSignature(Signature):
         # If nothing can have been supplied, another pairing would only let a wrong argument pass.
         may_be_supplied = bool(first.mismatches) or (self._has_decorated_base and self._needs_first_argument)
         likely = self._parameters.likely(pairings, args) if may_be_supplied else [first]
-        if self._may_move_only_distant(first.hints):
+        may_move_only_distant = not self._unsendable_count and self._lacks_only_distant(first.hints)
+        if self._distant_hints and may_move_only_distant:
             return [self._with_distant_from(each.hints, first.hints)[start:] for each in likely]
 
         # The override may also make its unsendable arguments from the caller's. So only a wrong type, and no broken
@@ -132,10 +133,8 @@ class ForwardingSignature(Signature):
             likely += [each for each in pairings if each.hints == shifted and each not in likely]
         return [each.hints[start:] for each in likely]
 
-    def _may_move_only_distant(self, given: list[Hint]) -> bool:
+    def _lacks_only_distant(self, given: list[Hint]) -> bool:
         """Report whether a lower override gets all that it requires, so that only what it passes on can move."""
-        if not self._distant_hints or self._unsendable_count:
-            return False
         return all(hint in given or hint in self._distant_hints for hint in self._required_hints)
 
     def _with_distant_from(self, shifted: list[Hint], hints: list[Hint]) -> list[Hint]:
@@ -147,6 +146,9 @@ class ForwardingSignature(Signature):
         Releases up to 0.8 checked no distant parameter, so such calls work on plain data, and must not be refused.
         """
         hints = self._parameters.hints(len(args), kwargs)
+        if not self._lacks_only_distant(hints):  # The upper override supplies an argument.
+            named = min(len(args), self._named_count)
+            hints[named:] = self._pairings(args, kwargs, named)[0]
         may_be_shifted = not _have_hinted_types(args, hints)
         stays_plain = [may_be_shifted] * len(args) + [data is None for data in kwargs.values()]
         return [

@@ -337,3 +337,18 @@ def test_a_stack_takes_none_where_that_is_the_default_of_its_lower_override(remo
             return super().total(price, **kwargs)
 
     assert remote(Upper)(2, count=None) == 2
+
+
+def test_a_stack_that_supplies_a_connection_checks_the_other_arguments(remote):
+    class Audited(Ledger):
+        def total(self, link, item, *args):
+            return super().total(link, item, *args)
+
+    @pc.typed
+    class Connected(Audited):
+        def total(self, *args):
+            return super().total(None, *args)
+
+    total = remote(Connected)
+    assert total("a", 2) == "aa"
+    pytest.raises(pc.InvalidArgument, total, [1]).match("item")
