@@ -482,9 +482,10 @@ def test_no_later_attempt_overrules_a_validator_that_reads_wire_forms(service):
 
 
 @pytest.mark.filterwarnings("ignore::pyro_cluster.ValueChangedWarning")
-def test_a_serializer_that_only_formats_lets_no_validator_change_a_generated_value(service):
+@pytest.mark.parametrize("factor", ["1.19", "1.001"])
+def test_a_serializer_that_only_formats_lets_no_validator_change_a_generated_value(service, factor):
     class Taxed(Fee):
         write = pydantic.field_serializer("fee")(lambda fee: f"{fee:.2f}")
-        add_tax = pydantic.field_validator("fee")(lambda fee: fee * Decimal("1.19"))
+        add_tax = pydantic.field_validator("fee")(lambda fee: fee * Decimal(factor))
 
     assert service.argument(Taxed, Taxed()).fee == Decimal("2.50")

@@ -259,8 +259,8 @@ class UnsetFields:
             return in_lists_and_seconds(serialized(model.cls, trial, include=include)[field.key])
 
         with contextlib.suppress(Exception):
-            if not are_equal(write(current), item) and are_equal(write(field.convert(sent)), item):
-                return False  # The serializer only rounds or formats, and the validators do not undo that.
+            if are_equal(write(field.convert(sent)), item):
+                return False  # The serializer only rounds or formats, so there is nothing to decode.
         try:
             written = write(current)
             loaded, again = (field.convert(field.load_unvalidated(written, self._reading)) for _ in range(2))
