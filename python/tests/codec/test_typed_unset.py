@@ -489,3 +489,25 @@ def test_a_serializer_that_only_formats_lets_no_validator_change_a_generated_val
         add_tax = pydantic.field_validator("fee")(lambda fee: fee * Decimal(factor))
 
     assert service.argument(Taxed, Taxed()).fee == Decimal("2.50")
+
+
+class StrictBooking(BaseModel, strict=True):
+    start: int
+    end: dt.date = Field(default_factory=lambda fields: dt.date(fields["start"], 1, 1))
+
+
+class ComparedBooking(StrictBooking, strict=False):
+    @pydantic.model_validator(mode="before")
+    @classmethod
+    def check(cls, data):
+        assert data.get("end", dt.date.max) > dt.date.min
+        return data
+
+
+@pytest.mark.parametrize("cls", [StrictBooking, ComparedBooking])
+def test_a_derived_default_arrives_where_its_wire_form_is_refused(service, cls):
+    class Trip(BaseModel):
+        part: Annotated[cls | Aliased, pydantic.BeforeValidator(lambda part: part)]
+
+    trip = Trip.model_construct(part=cls(start=2027))
+    assert service.argument(Trip, trip) == trip

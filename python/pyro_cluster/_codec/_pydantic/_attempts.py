@@ -14,8 +14,8 @@ one. No attempt omits any other value and then restores it unchecked.
 
 WITHOUT_GENERATED would also pass two records with the same id that a validator has refused, since it sees new ids. So it
 counts only if CONTROL fails, which is CONVERTING with new values from the factories. If that succeeds, the validators
-do not mind that those fields are set, and have refused either the sender's values or only their wire form. If pydantic
-has named only wrong types, LOADED decides. It has the sender's values as objects, just as CONTROL had the new ones.
+do not mind that those fields are set, and have refused either the sender's values or only their wire form. If the errors
+name only wrong types, LOADED decides. It has the sender's values as objects, just as CONTROL had the new ones.
 """
 
 from __future__ import annotations

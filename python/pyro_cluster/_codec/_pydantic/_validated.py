@@ -251,7 +251,10 @@ class Checked(Wrapper):
 
 
 def _refuses_only_types(error: Exception) -> bool:
-    kinds = [fault["type"] for fault in details(error)]
+    if isinstance(error, TypeError | AttributeError):  # A validator has expected an object, and got its wire form.
+        return True
+    of_other_alternatives = {"missing", "literal_error"}  # A union reports these beside the wrong type.
+    kinds = {fault["type"] for fault in details(error)} - of_other_alternatives
     return bool(kinds) and all(kind.endswith("_type") or kind == "is_instance_of" for kind in kinds)
 
 
