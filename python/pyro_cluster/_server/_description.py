@@ -121,8 +121,15 @@ class _Hints:
     def _text_of_subscript(self, origin: str, args: list[ast.expr]) -> str:
         if origin == "Annotated" or self._namespace.get(origin) is typing.Annotated:
             return self._text_of_node(args[0])
-        texts = map(ast.unparse, args) if origin == "Literal" else map(self._text_of_node, args)
-        return f"{origin}[{', '.join(texts)}]"
+        if origin == "Literal":
+            return f"Literal[{', '.join(map(ast.unparse, args))}]"
+
+        texts = []
+        for place, arg in enumerate(args):
+            # The origin may be an alias of Annotated that the module does not have at run time.
+            may_be_metadata = place > 0 and isinstance(arg, ast.Constant) and isinstance(arg.value, str)
+            texts.append("..." if may_be_metadata else self._text_of_node(arg))
+        return f"{origin}[{', '.join(texts) or '()'}]"
 
 
 def _text_of_literal(value: object) -> str:

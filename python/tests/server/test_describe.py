@@ -16,6 +16,7 @@ from waiting import WAIT_TIMEOUT, wait_until
 
 if TYPE_CHECKING:
     from fractions import Fraction
+    from typing import Annotated as Unknown
 
 T = TypeVar("T")
 Marked = Annotated
@@ -66,6 +67,8 @@ class TypedSeats(Seats):
 class OddSeats(Seats):
     def unresolved(self, share: "list[Fraction]", other: "Annotated[Fraction, 'hidden']"): ...
 
+    def aliased(self, token: "Unknown[str, 'hidden']"): ...
+
     def prose(self, seat: "a hidden remark", row: "hidden in prose"): ...  # noqa: F821
 
     def as_text(
@@ -88,6 +91,7 @@ SIGNATURES = {
 }
 ODD_SIGNATURES = {
     "unresolved": "(share: list[Fraction], other: Fraction)",
+    "aliased": "(token: Unknown[str, ...])",
     "prose": "(seat: ..., row: ...)",
     "as_text": "(side: Literal['left', -1] | None, row: int, seat: ...) -> list[Seats]",
 }
