@@ -86,7 +86,13 @@ func newContract(g *globals) *cobra.Command {
 		},
 		Print: g.print, Exactly: exactly, Differ: exitStatus(exitFailed),
 	})
-	cmd.Args, cmd.RunE = subcommandArgs, showHelp
+	cmd.RunE = showHelp
+	cmd.Args = func(cmd *cobra.Command, args []string) error {
+		if len(args) > 0 && args[0] == "help" { // releases up to 0.8 answer this with the help
+			return nil
+		}
+		return subcommandArgs(cmd, args)
+	}
 	f.addHandshake(cmd.PersistentFlags())
 	return cmd
 }
