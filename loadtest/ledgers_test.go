@@ -104,8 +104,11 @@ func TestLedgerOfAServerThatCameAndWentIsMissed(t *testing.T) {
 	t.Parallel()
 	l := &remoteLedgers{members: []ledgerMember{{uri: python.URI{Protocol: "PYRO", Host: "h1", Port: 1}}}}
 	called := []report.Member{{Address: "h1:1", Good: 9}, {Address: "h2:1", Good: 3}, {Address: "h3:1", Failed: 1}}
-	unread, err := l.checkKnown(called)
-	if unread != 3 || err == nil || err.Error() != "h2:1 has joined and left during the run" {
-		t.Errorf("got %d, %v", unread, err)
+	r := &run{target: &target{ledgers: l}}
+	if err := r.excuseLost(3, called); err == nil || err.Error() != "h2:1 has joined and left during the run" {
+		t.Errorf("with as many lost calls as that server has answered: got %v", err)
+	}
+	if err := r.excuseLost(4, called); err != nil || len(r.problems) != 1 {
+		t.Errorf("with more lost calls: got the excuse %v and the problems %q, want only a problem", err, r.problems)
 	}
 }

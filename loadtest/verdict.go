@@ -83,14 +83,22 @@ func (r *run) evaluateLedger(ctx context.Context, rep *report.Report) *report.Le
 	_, _ = r.target.members(ctx)
 	verdict, err := r.journal.Judge(r.target.ledgers.read(context.WithoutCancel(ctx)))
 	if verdict.Lost > 0 && !r.cfg.ViaRouter { // through the router, the report lists the nodes as members
-		unread, unknown := r.target.ledgers.checkKnown(rep.Members)
-		if verdict.Lost <= unread {
-			err = errors.Join(err, unknown)
-		} else if unknown != nil { // an incomplete ledger would excuse calls that are really lost
-			r.problem(false, "some of the lost calls may be in ledgers that were not read: %v", unknown)
-		}
+		err = errors.Join(err, r.excuseLost(verdict.Lost, rep.Members))
 	}
 	return r.ledger(verdict, err)
+}
+
+// excuseLost returns an error, which makes the ledger incomplete, if all lost calls may be in ledgers
+// that nobody has read.  If more calls are lost than those servers have answered, the loss is real.
+func (r *run) excuseLost(lost int64, called []report.Member) error {
+	unread, unknown := r.target.ledgers.checkKnown(called)
+	if lost <= unread {
+		return unknown
+	}
+	if unknown != nil {
+		r.problem(false, "some of the lost calls may be in ledgers that were not read: %v", unknown)
+	}
+	return nil
 }
 
 func (r *run) evaluateCounter(ctx context.Context) *report.Ledger {
