@@ -161,6 +161,40 @@ func TestHedgeLeavesZoneOnlyAfterTimeout(t *testing.T) {
 	})
 }
 
+func TestHedgeLeavesZoneInWhichSomeCallsHang(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		p, near, far := inZone(t, idempotent)
+		var calls atomic.Int32
+		near.set(func(ctx context.Context, method string) error {
+			if method == "get" && calls.Add(1)%20 == 0 {
+				return hang(ctx, method)
+			}
+			return nil
+		})
+		countFailures := func(calls int) (failed int) {
+			for range calls {
+				pass(time.Second)
+				if p.Call(t.Context(), "get", nil) != nil {
+					failed++
+				}
+			}
+			return failed
+		}
+		if failed := countFailures(100); failed > 1 {
+			t.Errorf("%d calls have failed, want only the first that hangs", failed)
+		}
+
+		near.set(takes(time.Millisecond))
+		countFailures(60)
+		near.set(takes(2 * time.Second))
+		before := far.count(&far.calls)
+		if failed := countFailures(3); failed > 0 || far.count(&far.calls) > before {
+			t.Errorf("long after the timeout, slow calls still leave their zone, or fail (%d)", failed)
+		}
+	})
+}
+
 func TestJoiningMemberGetsNoRunningCall(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -125,7 +125,7 @@ func (c *candidate) mayTakeHedge(h *race, slow *candidate, now int64) bool {
 		// The first member may be a replica that is cut off from the others, and all give the same reply.
 		return c.isHealthy(now)
 	}
-	if first, _ := h.first.recentFailures(method); isLate && first.timedOut {
+	if first, _ := h.first.recentFailures(method); isLate && now < first.mayHangUntil {
 		// The method may hang there, although the member answers PINGs.  Any zone is better than that.
 		return c.isHealthy(now) && !c.keepsFailing(method, h.first)
 	}
