@@ -326,3 +326,26 @@ func TestBurstOfOnewayCallsSparesAFrozenMember(t *testing.T) {
 		t.Run(name, func(t *testing.T) { synctest.Test(t, burstAtFrozenMember) })
 	}
 }
+
+func TestHurriedOnewayCallsDoNotWaitForAPing(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		g := newFakeGroup("a", "b", "c")
+		p := g.proxy(t, Options{Pick: PickInOrder})
+		mustCall(t, p, "note")
+		g.replica("a").set(func(ctx context.Context, method string) error {
+			if method == "note" {
+				return nil // The kernel takes it.
+			}
+			return hang(ctx, method)
+		})
+		pass(time.Second)
+		for i := range 3 {
+			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
+			if err := p.Call(ctx, "note", nil); err != nil {
+				t.Errorf("call %d: %v", i, err)
+			}
+			cancel()
+		}
+	})
+}

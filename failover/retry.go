@@ -117,6 +117,12 @@ func (c *call) awaitPing(ctx context.Context, v *view, r *replica) (isSilent boo
 	if !isAwaited || pin == nil || !c.isOneway(pin) || len(v.candidates) == 1 {
 		return false
 	}
+	// A call that cannot afford the wait takes r out of service, until the PING is answered.  The other
+	// half of its time is for the next member.
+	if needed := 2 * time.Duration(r.holdEnds.Load()-c.p.now()); c.bound(needed) < needed {
+		r.graceEnds.Store(0)
+		r.holdEnds.Store(0)
+	}
 	for r.ejected.Load() == untilPinged && c.p.now() < r.holdEnds.Load() {
 		if c.ended(ctx) != nil {
 			return true
