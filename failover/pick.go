@@ -63,7 +63,7 @@ func (p *Proxy) draw(v *view, now int64, key keyHash, method string, isEligible 
 	switch {
 	case first == nil:
 		return nil
-	case second != nil && key == anyMember && first.yields(second, now) && !second.keepsFailing(method, first.replica):
+	case second != nil && key == anyMember && first.yields(second, now) && !second.keepsFailing(method, first.replica, now):
 		return second.replica
 	}
 	return first.replica

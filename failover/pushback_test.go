@@ -343,3 +343,46 @@ func TestOverloadedGroupKeepsGoodput(t *testing.T) {
 		}
 	}
 }
+
+// polledWorker is a serial object whose result is never there.
+type polledWorker struct{}
+
+func (polledWorker) Job()          { time.Sleep(time.Minute) }
+func (polledWorker) Result() error { return python.KeyError.New("no result yet") }
+
+func TestPollsThatRaiseAvoidAMemberWithALongJob(t *testing.T) {
+	t.Parallel()
+	for name, isOwnJob := range map[string]bool{"own job": true, "job of another client": false} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(t *testing.T, g *simGroup) {
+				for i := range 2 {
+					d := g.serve(fmt.Sprint("10.0.0.", i+1), core.DaemonOptions{})
+					uri, err := d.Register("worker", polledWorker{}, expose.Options{Serial: true})
+					g.must(err)
+					g.uris = append(g.uris, uri)
+				}
+				clients := g.clients(2, Options{CallTimeout: 2 * time.Minute})
+				poller, submitter := clients[0], clients[1]
+				if isOwnJob {
+					submitter = poller
+				}
+				var calls sync.WaitGroup
+				defer calls.Wait()
+				calls.Go(func() { submitter.Call(t.Context(), "job", nil) })
+				poll := func() {
+					for i := range 100 {
+						time.Sleep(100 * time.Millisecond)
+						began := time.Now()
+						err := poller.Call(t.Context(), "result", nil)
+						if took := time.Since(began); took > time.Second {
+							t.Errorf("poll %d waited for %v, and got %v", i, took, err)
+						}
+					}
+				}
+				for range 3 {
+					calls.Go(poll)
+				}
+			})
+		})
+	}
+}

@@ -7,9 +7,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 )
 
-// This file judges members, from what health.go, outlier.go and streak.go have recorded.  It answers
-// two questions: which members a call tries first (currentTier), and which may take a call from a
-// member that is merely busy or slow (mayRelieve).
+// This file judges members, from what health.go, outlier.go, streak.go and running.go have recorded.
+// It answers two questions: which members a call tries first (currentTier), and which may take a call
+// from a member that is merely busy or slow (mayRelieve).
 
 // standing says whether a member answers.
 type standing uint8
@@ -92,7 +92,7 @@ func (c *candidate) mayRelieve(busy *candidate, method string, now int64) bool {
 	if !c.isHealthy(now) {
 		return false
 	}
-	return busy == nil || (c.tier <= busy.tier && !c.keepsFailing(method, busy.replica))
+	return busy == nil || (c.tier <= busy.tier && !c.keepsFailing(method, busy.replica, now))
 }
 
 const (
@@ -106,16 +106,16 @@ const (
 	failingFactor = 2
 )
 
-// keepsFailing reports whether a method keeps failing at r, unlike at its peer.  A member that raises
-// at once is always idle.  If that won it calls, no peer would get the successes that outlier detection
-// needs.
-func (r *replica) keepsFailing(method string, peer *replica) bool {
+// keepsFailing reports whether a method keeps failing at r, while it keeps its peer busy.  A member that
+// raises at once is always idle.  If that won it calls, no peer would get the successes that outlier
+// detection needs.  A peer that is busy with another method proves nothing, since it might raise just the same.
+func (r *replica) keepsFailing(method string, peer *replica, now int64) bool {
 	failed, own := r.recentFailures(method)
 	if failed.length < failingStreak {
 		return false
 	}
 	_, other := peer.recentFailures(method)
-	return own.rate > failingFactor*other.rate
+	return own.rate > failingFactor*other.rate && peer.isBusyWith(method, now)
 }
 
 // mayTakeHedge is mayRelieve for the hedge of a race.  slow is the candidate of its first member.
@@ -127,7 +127,7 @@ func (c *candidate) mayTakeHedge(h *race, slow *candidate, now int64) bool {
 	}
 	if first, _ := h.first.recentFailures(method); isLate && now < first.mayHangUntil {
 		// The method may hang there, although the member answers PINGs.  Any zone is better than that.
-		return c.isHealthy(now) && !c.keepsFailing(method, h.first)
+		return c.isHealthy(now) && !c.keepsFailing(method, h.first, now)
 	}
 	// The exception of a hedge ends a good attempt, so less evidence is enough.
 	failed, stats := c.recentFailures(method)

@@ -72,7 +72,7 @@ def _or_less_busy(drawn: Member, candidates: list[Member], rng: random.Random, m
     idlest, least = drawn, (math.inf, 0.0)
     for member in candidates:
         load = (member.load(for_stream) + 1) / member.weight, rng.random()
-        if load < least and not member.failures.keeps_failing(method, drawn.failures):
+        if load < least and not member.is_idle_by_failing(method, drawn):
             idlest, least = member, load
     is_less_busy = (idlest.load(for_stream) + 1) * drawn.weight <= drawn.load(for_stream) * idlest.weight
     return idlest if is_less_busy else drawn

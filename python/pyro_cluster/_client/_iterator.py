@@ -29,7 +29,13 @@ class AsyncRemoteIterator:
     """
 
     def __init__(
-        self, member: Member, connection: Connection, session: Session | None, stream_id: str, timeout: float
+        self,
+        member: Member,
+        connection: Connection,
+        session: Session | None,
+        stream_id: str,
+        timeout: float,
+        method: str = "",
     ) -> None:
         """Internal: a proxy returns the iterator of a remote method."""
         self.timeout = timeout
@@ -47,7 +53,7 @@ class AsyncRemoteIterator:
         self._id = stream_id
         self._free = [connection]  # popping it takes the connection atomically, also in __del__
         self._ended = False
-        member.streams.add(self._ticket)
+        member.streams[self._ticket] = method
         if self._session:
             self._session.join(self._ticket)
 
@@ -124,7 +130,7 @@ class AsyncRemoteIterator:
         return payload
 
     def _release(self) -> None:
-        self._member.streams.discard(self._ticket)
+        self._member.streams.pop(self._ticket, None)
         if self._session:
             self._session.leave(self._ticket)
         else:

@@ -9,6 +9,7 @@ import time
 import weakref
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from typing import TYPE_CHECKING
 
 from Pyro5 import protocol
 from Pyro5.core import URI
@@ -25,6 +26,9 @@ from ._connection import Connection, Metadata, Refused
 from ._outlier import FailureRate
 from ._pool import Pool
 
+if TYPE_CHECKING:
+    from ._call import Call
+
 TRANSPORT_ERRORS = (OSError, CommunicationError)
 
 CONNECT_TIMEOUT = 0.5
@@ -34,6 +38,7 @@ PROBE_AFTER = 0.25
 """Seconds without a reply after which a server is probed."""
 
 _PROBE_INTERVAL = 1.0
+_BUSY_AFTER = 0.1  # seconds; a younger call may be about to get pushback
 
 _CERTIFICATE_ADVICE = (
     "give this client a certificate, or start a Python server that enforces the ACL "
@@ -88,8 +93,8 @@ def _dialling(stage: Stage) -> Iterator[Dial]:
 class Member:
     """A server. Threads share it without a lock: each step is one atomic operation on a list or a set."""
 
-    calls = PerProcess[set[object]](lambda _: set())  # the calls in flight
-    streams = PerProcess[set[object]](lambda _: set())  # the open iterators
+    calls = PerProcess[set["Call"]](lambda _: set())  # the calls in flight
+    streams = PerProcess[dict[object, str]](lambda _: {})  # the method of each open iterator
     _next_probe = PerProcess(lambda _: 0.0)
 
     def __init__(self, uri: URI, dialer: Dialer, ip: str | None = None) -> None:
@@ -137,6 +142,18 @@ class Member:
     def load(self, for_stream: bool) -> int:
         """Return how busy this client keeps the member. Streams may be idle, so they steer only further streams."""
         return len(self.calls) + len(self.streams) if for_stream else len(self.calls)
+
+    def is_idle_by_failing(self, method: str, busy: Member) -> bool:
+        """Report whether a method keeps raising here, while it keeps another member busy.
+
+        A member that raises at once is always idle. If that won it calls, no peer would get the successes that make
+        it an outlier. A peer that is busy with another method proves nothing, since it might raise just the same.
+        """
+        if not self.failures.keeps_failing(method, busy.failures):
+            return False
+        latest_start = time.monotonic() - _BUSY_AFTER
+        runs_call = any(call.name == method and call.started <= latest_start for call in busy.calls.copy())
+        return runs_call or method in busy.streams.copy().values()
 
     def is_as_near_as(self, other: Member) -> bool:
         return other.in_other_zone or not self.in_other_zone

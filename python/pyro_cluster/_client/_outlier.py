@@ -73,11 +73,7 @@ class FailureRate:
         self._streaks.pop(method, None)
 
     def keeps_failing(self, method: str, peer: FailureRate) -> bool:
-        """Report whether a method keeps raising here, unlike at the peer, so that this member takes no call from it.
-
-        A member that raises at once is always idle. If that won it calls, no peer would get the successes that make
-        it an outlier. Exceptions that all members raise alike make no difference.
-        """
+        """Report whether a method keeps raising here, unlike at the peer."""
         return self._streaks.get(method, 0) >= _FAILING_STREAK and self._rate > _FAILING_FACTOR * peer._rate
 
     def _is_worse_than(self, peer: FailureRate) -> bool:

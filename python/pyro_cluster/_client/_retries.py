@@ -143,7 +143,7 @@ class Retries:
         unfit = {*excluded, *call.waits}
         busy = nearest([member for member in group.members if member in call.waits and member not in excluded])
         if busy:
-            unfit.update(each for each in group.members if each.failures.keeps_failing(call.name, busy[0].failures))
+            unfit.update(each for each in group.members if each.is_idle_by_failing(call.name, busy[0]))
         for_stream = group.returns_stream.get(call.name, True)
         favorite = group.subset.pick(unfit, call.name, for_stream)
         if favorite is not None:

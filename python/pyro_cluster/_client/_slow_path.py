@@ -273,7 +273,9 @@ class SlowPath:
         policy.note_result(attempt.member, attempt.sent)
         group.returns_stream[call.name] = True
         stream_id = bytes(stream).decode()
-        items = AsyncRemoteIterator(attempt.member, attempt.connection, call.session, stream_id, call.timeout)
+        items = AsyncRemoteIterator(
+            attempt.member, attempt.connection, call.session, stream_id, call.timeout, call.name
+        )
         items.heeds_outer_deadline = not policy.calls_nodes
         if policy.spreads_calls:
             items._on_end = functools.partial(_note_end_of_stream, group, attempt, call.name)

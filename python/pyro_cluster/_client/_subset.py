@@ -63,7 +63,7 @@ class Subset:
         if not load:
             return drawn
 
-        working = (member for member in ranked if not member.failures.keeps_failing(method, drawn.failures))
+        working = (member for member in ranked if not member.is_idle_by_failing(method, drawn))
         substitutes = _first_idle(working, excluded, for_stream)
         if not substitutes:
             return None
