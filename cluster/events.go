@@ -46,6 +46,9 @@ func (n *Node) ReadEvents(ctx context.Context, topic string, from uint64, maxByt
 		if damage == nil { // other events of the segment may be lost
 			return events, nil
 		}
+		if n.ctx.Err() != nil { // The node may stop because it could not write these events.  Its log has them.
+			return nil, fmt.Errorf("cluster: read topic %q: %w", topic, ErrStopped)
+		}
 		if errors.Is(err, ErrEventsLost) {
 			return nil, err
 		}

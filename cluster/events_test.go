@@ -395,3 +395,24 @@ func TestLostEvents(t *testing.T) {
 		})
 	})
 }
+
+// The state lists an event although the write of its file has failed.  The log has it for the next start.
+func TestEventThatCannotBeWrittenIsNotLost(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(t *testing.T) {
+		n := newCluster(t, 1)[0]
+		apply(t, n, fsm.Command{Kind: fsm.KindPutTopic, Name: "news"})
+		dir := filesOf(n, "news")
+		if err := errors.Join(os.MkdirAll(filepath.Dir(dir), 0o700), os.Symlink("nowhere", dir)); err != nil {
+			t.Fatal(err)
+		}
+		event := fsm.Command{Kind: fsm.KindAppend, Name: "news", Events: []fsm.NewEvent{{Data: []byte("one")}}}
+		if _, err := n.Apply(t.Context(), event); err == nil {
+			t.Fatal("the event was written")
+		}
+		<-n.Done()
+		if _, err := n.ReadEvents(t.Context(), "news", 1, 1); !errors.Is(err, ErrStopped) || errors.Is(err, ErrEventsLost) {
+			t.Errorf("got %v, want only %v", err, ErrStopped)
+		}
+	})
+}

@@ -58,7 +58,12 @@ func newMachine(fail func(error), changed func(*fsm.View)) *machine {
 // storeEvents makes the state machine write events to files before their state becomes visible.
 func (m *machine) storeEvents(events *segments.Files) {
 	m.events = events
-	m.state.Store(func(writes []fsm.Write) { m.stored = events.Write(writes) })
+	m.state.Store(func(writes []fsm.Write) {
+		m.stored = events.Write(writes)
+		if m.stored != nil {
+			m.fail(m.stored) // before the state is visible, or a reader would take the events for lost
+		}
+	})
 }
 
 // written returns how many bytes of events were written since the node was opened, and eventBytes
