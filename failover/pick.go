@@ -60,11 +60,14 @@ func (p *Proxy) draw(v *view, now int64, key keyHash, method string, isEligible 
 			second, secondDraw = c, draw
 		}
 	}
-	switch {
-	case first == nil:
+	if first == nil {
 		return nil
-	case second != nil && key == anyMember && first.yields(second, now) && !second.keepsFailing(method, first.replica, now):
-		return second.replica
+	}
+	if second != nil && key == anyMember && first.yields(second, now) {
+		isIdleByFailing := second.keepsFailing(method, first.replica) && first.isRunning(method)
+		if !isIdleByFailing {
+			return second.replica
+		}
 	}
 	return first.replica
 }

@@ -73,7 +73,7 @@ func (c *call) asksForPushback(r *replica, now int64) bool {
 	busy := v.find(r)
 	for i := range v.candidates {
 		other := &v.candidates[i]
-		if other != busy && !slices.Contains(c.tried, other.replica) && other.takesPushback(busy, c.req.name, now) {
+		if other != busy && !slices.Contains(c.tried, other.replica) && other.takesPushback(busy, now) {
 			return true
 		}
 	}
@@ -82,9 +82,9 @@ func (c *call) asksForPushback(r *replica, now int64) bool {
 
 // takesPushback is like mayRelieve, but a busy subset keeps its calls.  Otherwise every client of a
 // busy group would connect to all members.
-func (c *candidate) takesPushback(busy *candidate, method string, now int64) bool {
+func (c *candidate) takesPushback(busy *candidate, now int64) bool {
 	leavesSubset := c.isSpare && busy != nil && !busy.isSpare
-	return !leavesSubset && c.mayRelieve(busy, method, now)
+	return !leavesSubset && c.mayRelieve(busy, now)
 }
 
 // noteBusy records a member's pushback.
@@ -104,13 +104,20 @@ func (c *call) asked() []*replica {
 	return asked
 }
 
+// A method is slow if each call adds slowStep to a busy member's queue.
+const slowStep = 100 * time.Millisecond
+
 // pickAfterPushback chooses the next member to try after pushback.  If all are busy, it chooses the
 // member at which to queue.  It returns nil if no busy member is usable any more.
 func (c *call) pickAfterPushback(v *view, now int64) *replica {
 	if !c.search.over {
-		asked, busy := c.asked(), v.find(c.search.busy[0].replica)
+		first := c.search.busy[0]
+		asked, busy := c.asked(), v.find(first.replica)
+		// Only a slow method may be what keeps the member busy.  A quick one might raise there just the same.
+		isSlow := first.told.Step >= slowStep
 		next := c.p.draw(v, now, anyMember, c.req.name, func(other *candidate) bool {
-			return other.takesPushback(busy, c.req.name, now) && !slices.Contains(asked, other.replica)
+			isIdleByFailing := isSlow && other.keepsFailing(c.req.name, first.replica)
+			return other.takesPushback(busy, now) && !isIdleByFailing && !slices.Contains(asked, other.replica)
 		})
 		if next != nil {
 			return next

@@ -386,3 +386,42 @@ func TestPollsThatRaiseAvoidAMemberWithALongJob(t *testing.T) {
 		})
 	}
 }
+
+// slowWorker is a serial object that takes a second, or raises at once.
+type slowWorker struct{ isBroken bool }
+
+func (w slowWorker) Work() error {
+	if w.isBroken {
+		return errBroken
+	}
+	time.Sleep(time.Second)
+	return nil
+}
+
+func TestBrokenMemberTakesNoPushbackOfSlowCalls(t *testing.T) {
+	simulate(t, func(t *testing.T, g *simGroup) {
+		for i := range 3 {
+			d := g.serve(fmt.Sprint("10.0.0.", i+1), core.DaemonOptions{})
+			uri, err := d.Register("worker", slowWorker{isBroken: i == 0}, expose.Options{Serial: true})
+			g.must(err)
+			g.uris = append(g.uris, uri)
+		}
+		var calls sync.WaitGroup
+		var failed atomic.Int32
+		for _, p := range g.clients(8, Options{CallTimeout: time.Minute}) {
+			calls.Go(func() {
+				for range 50 {
+					if p.Call(t.Context(), "work", nil) != nil {
+						failed.Add(1)
+					}
+					time.Sleep(500 * time.Millisecond)
+				}
+			})
+		}
+		calls.Wait()
+		// Each client needs ten failures first, and then still gives the member its third.
+		if n := failed.Load(); n > 240 {
+			t.Errorf("%d of 400 calls have failed", n)
+		}
+	})
+}

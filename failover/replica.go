@@ -129,8 +129,8 @@ type replica struct {
 	fails    int        // ejections since the last call that succeeded
 	first    float64    // the latency of the first reply, until there is a second; 0: none
 	failures failureStats
-	streaks  map[string]streak    // by method
-	running  map[string]busySpell // by method, without hedges
+	streaks  map[string]streak // by method
+	running  map[string]int    // calls in flight by method, without hedges
 	liveness
 }
 

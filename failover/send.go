@@ -22,8 +22,8 @@ const maxExtensions = 2
 func (c *call) send(ctx context.Context, a *attempt) {
 	a.member.inflight.Add(1)
 	defer c.p.leave(a.member)
-	a.member.beginRunning(c.req.name, a.start)
-	defer a.member.endRunning(c.req.name)
+	a.member.countRunning(c.req.name, +1)
+	defer a.member.countRunning(c.req.name, -1)
 	// Each pass restores the deadline, which the outdated contract may have changed.
 	for end, bounded := c.deadline, c.bounded; ; c.deadline, c.bounded = end, bounded {
 		if c.req.kind == forward {

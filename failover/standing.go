@@ -85,14 +85,10 @@ func (p *Proxy) currentTier(c *candidate, now int64, key keyHash) int {
 	return tier + tierEjected
 }
 
-// mayRelieve reports whether c may get a call merely because another member is busy or slow.  It must
-// be healthy, in no worse a zone, and not idle by failing.  busy is nil if that member has left the
-// group.
-func (c *candidate) mayRelieve(busy *candidate, method string, now int64) bool {
-	if !c.isHealthy(now) {
-		return false
-	}
-	return busy == nil || (c.tier <= busy.tier && !c.keepsFailing(method, busy.replica, now))
+// mayRelieve reports whether c may get a call merely because another member is busy or slow, unless it
+// keeps failing.  It must be healthy, and in no worse a zone.  busy is nil if that member has left the group.
+func (c *candidate) mayRelieve(busy *candidate, now int64) bool {
+	return c.isHealthy(now) && (busy == nil || c.tier <= busy.tier)
 }
 
 const (
@@ -106,16 +102,16 @@ const (
 	failingFactor = 2
 )
 
-// keepsFailing reports whether a method keeps failing at r, while it keeps its peer busy.  A member that
-// raises at once is always idle.  If that won it calls, no peer would get the successes that outlier
-// detection needs.  A peer that is busy with another method proves nothing, since it might raise just the same.
-func (r *replica) keepsFailing(method string, peer *replica, now int64) bool {
+// keepsFailing reports whether a method keeps failing at r, unlike at its peer.  A member that raises
+// at once is always idle.  If that won it calls, no peer would get the successes that outlier detection
+// needs.  It matters only if that method keeps the peer busy: otherwise the peer might raise just the same.
+func (r *replica) keepsFailing(method string, peer *replica) bool {
 	failed, own := r.recentFailures(method)
 	if failed.length < failingStreak {
 		return false
 	}
 	_, other := peer.recentFailures(method)
-	return own.rate > failingFactor*other.rate && peer.isBusyWith(method, now)
+	return own.rate > failingFactor*other.rate
 }
 
 // mayTakeHedge is mayRelieve for the hedge of a race.  slow is the candidate of its first member.
@@ -127,12 +123,12 @@ func (c *candidate) mayTakeHedge(h *race, slow *candidate, now int64) bool {
 	}
 	if first, _ := h.first.recentFailures(method); isLate && now < first.mayHangUntil {
 		// The method may hang there, although the member answers PINGs.  Any zone is better than that.
-		return c.isHealthy(now) && !c.keepsFailing(method, h.first, now)
+		return c.isHealthy(now) && !c.keepsFailing(method, h.first)
 	}
 	// The exception of a hedge ends a good attempt, so less evidence is enough.
 	failed, stats := c.recentFailures(method)
 	hasOnlyFailed := stats.lastSuccess == 0 && failed.length >= unprovenStreak
-	return !hasOnlyFailed && c.mayRelieve(slow, method, now)
+	return !hasOnlyFailed && c.mayRelieve(slow, now) && !c.keepsFailing(method, h.first)
 }
 
 // find returns the candidate of r, or nil if r has left the group.

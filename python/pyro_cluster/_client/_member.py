@@ -38,7 +38,6 @@ PROBE_AFTER = 0.25
 """Seconds without a reply after which a server is probed."""
 
 _PROBE_INTERVAL = 1.0
-_BUSY_AFTER = 0.1  # seconds; a younger call may be about to get pushback
 
 _CERTIFICATE_ADVICE = (
     "give this client a certificate, or start a Python server that enforces the ACL "
@@ -151,8 +150,7 @@ class Member:
         """
         if not self.failures.keeps_failing(method, busy.failures):
             return False
-        latest_start = time.monotonic() - _BUSY_AFTER
-        runs_call = any(call.name == method and call.started <= latest_start for call in busy.calls.copy())
+        runs_call = any(call.name == method for call in busy.calls.copy())
         return runs_call or method in busy.streams.copy().values()
 
     def is_as_near_as(self, other: Member) -> bool:

@@ -1,4 +1,6 @@
-"""A method that raises by design, beside a member that runs a long job."""
+"""A method that raises by design is told from a broken member, which raises too."""
+
+import functools
 
 import pyro_cluster as pc
 import pytest
@@ -8,6 +10,11 @@ from simulated_service import Call, Service, World
 class Worker(Service):
     def result(self):
         raise KeyError("no result yet")
+
+    def work(self, seconds):
+        if self._member == 0:
+            raise ValueError("broken")
+        self._world.scheduler.sleep(seconds)
 
 
 class Workers(World):
@@ -36,3 +43,31 @@ def test_polls_that_raise_avoid_a_member_with_a_long_job(monkeypatch, submitter)
         scheduler.close()
     assert len(waits) == 300
     assert max(waits) < 1
+
+
+@pytest.mark.parametrize(
+    ("clients", "seconds", "max_concurrency", "most_failures"),
+    [(1, 0.05, None, 40), (8, 1, 1, 240)],
+    ids=["short calls of one client", "serial calls of many clients"],
+)
+def test_a_broken_member_attracts_no_calls(monkeypatch, clients, seconds, max_concurrency, most_failures):
+    world = Workers(monkeypatch, seed=1, members=3, max_concurrency=max_concurrency)
+    scheduler, outcomes = world.scheduler, []
+
+    def keep_calling(client):
+        proxy = pc.Proxy(world.client(client), "it", Worker, 60)
+        for _ in range(50):
+            try:
+                outcomes.append(proxy.work(seconds))
+            except ValueError:
+                outcomes.append("failed")
+            scheduler.sleep(seconds / 2 if clients > 1 else 0.002)
+
+    try:
+        for caller in range(8):
+            scheduler.spawn(functools.partial(keep_calling, caller % clients))
+        scheduler.run_until(world.start + 400)
+    finally:
+        scheduler.close()
+    assert len(outcomes) == 400
+    assert outcomes.count("failed") <= most_failures
