@@ -349,3 +349,28 @@ func TestHurriedOnewayCallsDoNotWaitForAPing(t *testing.T) {
 		}
 	})
 }
+
+func TestHurriedOnewayCallsStayWithAMemberThatAnswers(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		p, near, far := inZone(t, Options{})
+		near.set(func(_ context.Context, method string) error {
+			if method == "ping" {
+				time.Sleep(time.Millisecond)
+			}
+			return nil
+		})
+		mustCall(t, p, "note")
+		pass(time.Second)
+		for range 3 {
+			ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+			if err := p.Call(ctx, "note", nil); err != nil {
+				t.Error(err)
+			}
+			cancel()
+		}
+		if n := far.count(&far.calls); n > 0 {
+			t.Errorf("%d calls have left the zone", n)
+		}
+	})
+}

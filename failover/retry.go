@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -117,15 +118,16 @@ func (c *call) awaitPing(ctx context.Context, v *view, r *replica) (isSilent boo
 	if !isAwaited || pin == nil || !c.isOneway(pin) || len(v.candidates) == 1 {
 		return false
 	}
-	// A call that cannot afford the wait takes r out of service, until the PING is answered.  The other
-	// half of its time is for the next member.
-	if needed := 2 * time.Duration(r.holdEnds.Load()-c.p.now()); c.bound(needed) < needed {
-		r.graceEnds.Store(0)
-		r.holdEnds.Store(0)
-	}
+	// The other half of the call's time is for the next member.
+	patienceEnds := c.p.now() + int64(c.bound(math.MaxInt64)/2)
 	for r.ejected.Load() == untilPinged && c.p.now() < r.holdEnds.Load() {
 		if c.ended(ctx) != nil {
 			return true
+		}
+		if c.p.now() >= patienceEnds { // r is out of service until it answers
+			r.graceEnds.Store(0)
+			r.holdEnds.Store(0)
+			break
 		}
 		c.wait(ctx, pingPoll)
 	}
