@@ -51,7 +51,7 @@ func (c *call) score(ctx context.Context, r *replica, start int64, outcome core.
 		return
 	}
 	p := c.p
-	r.extendStreak(c.req.name, start, outcome)
+	r.extendStreak(c.req.name, outcome)
 	if outcome == core.CallOK {
 		if r.scoreSuccess(start) {
 			p.returned(ctx, r)

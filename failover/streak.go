@@ -18,8 +18,8 @@ type streak struct {
 	mayHangUntil int64 // set by a call that got no answer
 }
 
-// extendStreak records the outcome of a call that began at start.  A success ends the streak.
-func (r *replica) extendStreak(method string, start int64, outcome core.CallOutcome) {
+// extendStreak records the outcome of a call, after succeed has noted its reply.  A success ends the streak.
+func (r *replica) extendStreak(method string, outcome core.CallOutcome) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s, hasFailedBefore := r.streaks[method]
@@ -34,7 +34,7 @@ func (r *replica) extendStreak(method string, start int64, outcome core.CallOutc
 	if outcome == core.CallUnknown {
 		s.mayHangUntil = math.MaxInt64
 	} else {
-		s.mayHangUntil = min(s.mayHangUntil, start+int64(timeoutMemory))
+		s.mayHangUntil = min(s.mayHangUntil, r.answered+int64(timeoutMemory))
 	}
 	isFull := !hasFailedBefore && len(r.streaks) >= maxMeasuredMethods
 	if r.streaks == nil || isFull {
