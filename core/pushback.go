@@ -38,7 +38,8 @@ func markPushback(e *python.Exception, reply wire.Message) error {
 	if !e.NotExecuted || len(data) < 8 {
 		return e
 	}
-	return &callmeta.PushbackError{Err: e, Wait: readMillis(data), Step: readMillis(data[4:])}
+	runsSameMethod := len(data) > 8 && data[8] == 1
+	return &callmeta.PushbackError{Err: e, Wait: readMillis(data), Step: readMillis(data[4:]), RunsSameMethod: runsSameMethod}
 }
 
 func isPushedBack(err error) bool {
@@ -66,9 +67,13 @@ var errBusy = errcode.Overloaded.New("no worker is free, and the call was handed
 // of the statistics.
 func (dp *dispatcher) replyWithPushback(call *servedCall, m wire.Message, s python.Serializer, busy *callmeta.PushbackError) bool {
 	call.observation.discard()
+	forecast := appendMillis(appendMillis(nil, busy.Wait), busy.Step)
+	if busy.RunsSameMethod {
+		forecast = append(forecast, 1)
+	}
 	return dp.replyError(call, m, s, errBusy, Annotations{
 		wire.AnnotationNotExecuted: nil,
-		wire.AnnotationPushback:    appendMillis(appendMillis(nil, busy.Wait), busy.Step),
+		wire.AnnotationPushback:    forecast,
 	})
 }
 

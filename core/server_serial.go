@@ -119,7 +119,8 @@ func (s *serialLock) admit(call *servedCall) (*admission.Ticket, error) {
 	if call.mayPushBack {
 		ticket, wait := s.turns.AdmitIfIdle(call.info.Method, call.deadline)
 		if ticket == nil {
-			return nil, &callmeta.PushbackError{Err: errBusy, Wait: wait, Step: s.turns.Step(call.info.Method)}
+			method := call.info.Method
+			return nil, &callmeta.PushbackError{Err: errBusy, Wait: wait, Step: s.turns.Step(method), RunsSameMethod: s.turns.IsRunning(method)}
 		}
 		return ticket, nil
 	}

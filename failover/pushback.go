@@ -104,19 +104,14 @@ func (c *call) asked() []*replica {
 	return asked
 }
 
-// A method is slow if each call adds slowStep to a busy member's queue.
-const slowStep = 100 * time.Millisecond
-
 // pickAfterPushback chooses the next member to try after pushback.  If all are busy, it chooses the
 // member at which to queue.  It returns nil if no busy member is usable any more.
 func (c *call) pickAfterPushback(v *view, now int64) *replica {
 	if !c.search.over {
 		first := c.search.busy[0]
 		asked, busy := c.asked(), v.find(first.replica)
-		// Only a slow method may be what keeps the member busy.  A quick one might raise there just the same.
-		isSlow := first.told.Step >= slowStep
 		next := c.p.draw(v, now, anyMember, c.req.name, func(other *candidate) bool {
-			isIdleByFailing := isSlow && other.keepsFailing(c.req.name, first.replica)
+			isIdleByFailing := first.told.RunsSameMethod && other.keepsFailing(c.req.name, first.replica)
 			return other.takesPushback(busy, now) && !isIdleByFailing && !slices.Contains(asked, other.replica)
 		})
 		if next != nil {

@@ -387,22 +387,22 @@ func TestPollsThatRaiseAvoidAMemberWithALongJob(t *testing.T) {
 	}
 }
 
-// slowWorker is a serial object that takes a second, or raises at once.
-type slowWorker struct{ isBroken bool }
+// timedWorker is a serial object that takes 50 ms, or raises at once.
+type timedWorker struct{ isBroken bool }
 
-func (w slowWorker) Work() error {
+func (w timedWorker) Work() error {
 	if w.isBroken {
 		return errBroken
 	}
-	time.Sleep(time.Second)
+	time.Sleep(50 * time.Millisecond)
 	return nil
 }
 
-func TestBrokenMemberTakesNoPushbackOfSlowCalls(t *testing.T) {
+func TestBrokenMemberTakesNoPushback(t *testing.T) {
 	simulate(t, func(t *testing.T, g *simGroup) {
 		for i := range 3 {
 			d := g.serve(fmt.Sprint("10.0.0.", i+1), core.DaemonOptions{})
-			uri, err := d.Register("worker", slowWorker{isBroken: i == 0}, expose.Options{Serial: true})
+			uri, err := d.Register("worker", timedWorker{isBroken: i == 0}, expose.Options{Serial: true})
 			g.must(err)
 			g.uris = append(g.uris, uri)
 		}
@@ -414,7 +414,7 @@ func TestBrokenMemberTakesNoPushbackOfSlowCalls(t *testing.T) {
 					if p.Call(t.Context(), "work", nil) != nil {
 						failed.Add(1)
 					}
-					time.Sleep(500 * time.Millisecond)
+					time.Sleep(25 * time.Millisecond)
 				}
 			})
 		}

@@ -24,6 +24,13 @@ func (q *Queue) Step(method string) time.Duration {
 	return q.times.of(method, time.Now()).mean / time.Duration(max(q.workers, 1))
 }
 
+// IsRunning reports whether the running call is of this method.  It is meant for a queue with one worker.
+func (q *Queue) IsRunning(method string) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.running != nil && q.running.method == method
+}
+
 // forecast is the total expected service time of a set of calls.
 type forecast struct {
 	work        time.Duration // sum of the mean service times

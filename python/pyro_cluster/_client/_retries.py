@@ -23,7 +23,6 @@ from ._session import KEEPALIVE_TIMEOUT
 
 # The backoff, in seconds, after all members have failed. It is short, so that a new leader is found soon.
 _MIN_PAUSE, _MAX_PAUSE = 0.01, 0.25
-_SLOW_STEP = 0.1  # A method is slow if each call adds this many seconds to a busy member's queue.
 _ROUND = 1.0  # seconds after which members are tried again while an attempt is open
 _FREE_RESETS = 3  # A call backs off after this many connection resets, since it may be crashing the servers.
 _LEAST_WAIT = 0.01  # seconds added to each reported wait, since a member without an estimate reports almost 0
@@ -143,8 +142,8 @@ class Retries:
             return None if own in excluded else own
         unfit = {*excluded, *call.waits}
         busy = nearest([member for member in group.members if member in call.waits and member not in excluded])
-        # Only a slow method may be what keeps the member busy. A quick one might raise there just the same.
-        if busy and call.waits[busy[0]].step >= _SLOW_STEP:
+        # A member that is busy with another method might raise just the same.
+        if busy and call.waits[busy[0]].runs_same_method:
             unfit.update(each for each in group.members if each.failures.keeps_failing(call.name, busy[0].failures))
         for_stream = group.returns_stream.get(call.name, True)
         favorite = group.subset.pick(unfit, call.name, for_stream)

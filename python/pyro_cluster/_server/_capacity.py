@@ -44,12 +44,13 @@ class ShuttingDown(Overloaded):
 class Pushback(Overloaded):
     """No worker is free, and the client has asked to try other members first."""
 
-    def __init__(self, wait: float, step: float) -> None:
+    def __init__(self, wait: float, step: float, runs_same_method: bool) -> None:
         super().__init__("the server is at max_concurrency")
         self.wait = wait
         """Seconds that the call would probably have waited."""
         self.step = step
         """Seconds that each queued call of the same method adds to ``wait``, or 0 if there is no estimate."""
+        self.runs_same_method = runs_same_method
 
 
 class _Waiter:
@@ -177,7 +178,8 @@ class Capacity:
             # pushback would cost the members more time than the calls themselves.
             is_saturated = len(self._queue) >= self.limit and all(estimate.mean for _, estimate in backlog + running)
             if not (is_saturated and wait < min(_SHORT_WAIT, margin_of(budget))):
-                raise Pushback(wait, self._admission.estimate(call._member, now).mean / self.limit)
+                step = self._admission.estimate(call._member, now).mean / self.limit
+                raise Pushback(wait, step, any(each._member == call._member for each in self._running))
 
         # Refusing at once leaves the client time for another member. Best-case estimates are used, so that no call is
         # refused which could have finished in time.

@@ -27,6 +27,8 @@ def refusal(request: Any, error: Exception) -> bytes:
 
 def push_back(request: Any, reason: Pushback) -> bytes:
     forecast = _milliseconds(reason.wait) + _milliseconds(reason.step)
+    if reason.runs_same_method:
+        forecast += b"\x01"
     return failure(request, not_admitted(reason), {_annotations.NOT_EXECUTED: b"", _annotations.PUSHBACK: forecast})
 
 

@@ -47,8 +47,8 @@ def test_polls_that_raise_avoid_a_member_with_a_long_job(monkeypatch, submitter)
 
 @pytest.mark.parametrize(
     ("clients", "seconds", "max_concurrency", "most_failures"),
-    [(1, 0.05, None, 40), (8, 1, 1, 240)],
-    ids=["short calls of one client", "serial calls of many clients"],
+    [(1, 0.05, None, 40), (8, 1, 1, 240), (8, 0.05, 1, 240)],
+    ids=["short calls of one client", "slow serial calls of many clients", "short serial calls of many clients"],
 )
 def test_a_broken_member_attracts_no_calls(monkeypatch, clients, seconds, max_concurrency, most_failures):
     world = Workers(monkeypatch, seed=1, members=3, max_concurrency=max_concurrency)
