@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/tier"
 )
 
@@ -329,25 +330,33 @@ func TestBurstOfOnewayCallsSparesAFrozenMember(t *testing.T) {
 
 func TestHurriedOnewayCallsDoNotWaitForAPing(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		g := newFakeGroup("a", "b", "c")
-		p := g.proxy(t, Options{Pick: PickInOrder})
-		mustCall(t, p, "note")
-		g.replica("a").set(func(ctx context.Context, method string) error {
-			if method == "note" {
-				return nil // The kernel takes it.
+	const timeout = 20 * time.Millisecond
+	for name, opts := range map[string]Options{
+		"timeout of the proxy":   {CallTimeout: timeout},
+		"deadline of a contract": {Contracts: map[string]expose.Contract{"note": expose.Plain.Within(timeout)}},
+	} {
+		callFrozenMember := func(t *testing.T) {
+			g := newFakeGroup("a", "b", "c")
+			opts.Pick = PickInOrder
+			p := g.proxy(t, opts)
+			mustCall(t, p, "note")
+			g.replica("a").set(func(ctx context.Context, method string) error {
+				if method == "note" {
+					return nil // The kernel takes it.
+				}
+				return hang(ctx, method)
+			})
+			pass(time.Second)
+			began := time.Now()
+			for range 3 {
+				mustCall(t, p, "note")
 			}
-			return hang(ctx, method)
-		})
-		pass(time.Second)
-		for i := range 3 {
-			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
-			if err := p.Call(ctx, "note", nil); err != nil {
-				t.Errorf("call %d: %v", i, err)
+			if took := time.Since(began); took >= timeout {
+				t.Errorf("the calls took %v", took)
 			}
-			cancel()
 		}
-	})
+		t.Run(name, func(t *testing.T) { synctest.Test(t, callFrozenMember) })
+	}
 }
 
 func TestHurriedOnewayCallsStayWithAMemberThatAnswers(t *testing.T) {

@@ -118,6 +118,7 @@ func (c *call) awaitPing(ctx context.Context, v *view, r *replica) (isSilent boo
 	if !isAwaited || pin == nil || !c.isOneway(pin) || len(v.candidates) == 1 {
 		return false
 	}
+	c.within(c.p.contract(&c.req, pin).Deadline())
 	// The other half of the call's time is for the next member.
 	patienceEnds := c.p.now() + int64(c.bound(math.MaxInt64)/2)
 	for r.ejected.Load() == untilPinged && c.p.now() < r.holdEnds.Load() {
