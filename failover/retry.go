@@ -118,9 +118,11 @@ func (c *call) awaitPing(ctx context.Context, v *view, r *replica) (isSilent boo
 	if !isAwaited || pin == nil || !c.isOneway(pin) || len(v.candidates) == 1 {
 		return false
 	}
-	c.within(c.p.contract(&c.req, pin).Deadline())
-	// The other half of the call's time is for the next member.
-	patienceEnds := c.p.now() + int64(c.bound(math.MaxInt64)/2)
+	timeLeft := c.bound(math.MaxInt64)
+	if declared := c.p.contract(&c.req, pin).Deadline(); declared > 0 {
+		timeLeft = min(timeLeft, declared-time.Duration(c.p.now()-c.begun))
+	}
+	patienceEnds := c.p.now() + int64(timeLeft/2) // the other half is for the next member
 	for r.ejected.Load() == untilPinged && c.p.now() < r.holdEnds.Load() {
 		if c.ended(ctx) != nil {
 			return true
