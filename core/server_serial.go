@@ -120,7 +120,7 @@ func (s *serialLock) admit(call *servedCall) (*admission.Ticket, error) {
 		ticket, wait := s.turns.AdmitIfIdle(call.info.Method, call.deadline)
 		if ticket == nil {
 			method := call.info.Method
-			return nil, &callmeta.PushbackError{Err: errBusy, Wait: wait, Step: s.turns.Step(method), RunsSameMethod: s.turns.IsRunning(method)}
+			return nil, &callmeta.PushbackError{Err: errBusy, Wait: wait, Step: s.turns.Step(method), RunsSameMethod: s.turns.HasOnly(method)}
 		}
 		return ticket, nil
 	}

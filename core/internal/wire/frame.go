@@ -74,8 +74,8 @@ const (
 //     inflated, as a number of 4 bytes.
 //   - PCHB, in CONNECTOK: the server supports pushback.  In INVOKE: the client asks for it.  In a
 //     RESULT with PCNX: how long the call would have waited, and how much each queued call adds to
-//     that, as two 4-byte numbers of milliseconds.  The byte 1 follows if a call of the same method
-//     is running.
+//     that, as two 4-byte numbers of milliseconds.  The byte 1 follows if all running and queued calls
+//     are of the same method.
 //   - PCCN, in CONNECTOK: the server cancels calls that nobody waits for.  In a oneway PING: the
 //     caller of the call with that sequence number has given up.  No data.
 const (

@@ -24,10 +24,16 @@ func (q *Queue) Step(method string) time.Duration {
 	return q.times.of(method, time.Now()).mean / time.Duration(max(q.workers, 1))
 }
 
-// IsRunning reports whether the running call is of this method.  It is meant for a queue with one worker.
-func (q *Queue) IsRunning(method string) bool {
+// HasOnly reports whether the running call and all waiting ones are of this method.  It is meant for a
+// queue with one worker.
+func (q *Queue) HasOnly(method string) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	for place := q.waiting.Front(); place != nil; place = place.Next() {
+		if place.Value.(*Ticket).method != method {
+			return false
+		}
+	}
 	return q.running != nil && q.running.method == method
 }
 

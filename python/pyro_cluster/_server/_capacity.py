@@ -179,7 +179,8 @@ class Capacity:
             is_saturated = len(self._queue) >= self.limit and all(estimate.mean for _, estimate in backlog + running)
             if not (is_saturated and wait < min(_SHORT_WAIT, margin_of(budget))):
                 step = self._admission.estimate(call._member, now).mean / self.limit
-                raise Pushback(wait, step, any(each._member == call._member for each in self._running))
+                methods = {each._member for each in self._running} | queued.keys()
+                raise Pushback(wait, step, runs_same_method=methods == {call._member})
 
         # Refusing at once leaves the client time for another member. Best-case estimates are used, so that no call is
         # refused which could have finished in time.

@@ -8,8 +8,10 @@ from simulated_service import Call, Service, World
 
 
 class Worker(Service):
-    def result(self):
-        raise KeyError("no result yet")
+    def result(self, seconds=None):
+        if seconds is None:
+            raise KeyError("no result yet")
+        self._world.scheduler.sleep(seconds)
 
     def work(self, seconds):
         if self._member == 0:
@@ -42,6 +44,32 @@ def test_polls_that_raise_avoid_a_member_with_a_long_job(monkeypatch, submitter)
     finally:
         scheduler.close()
     assert len(waits) == 300
+    assert max(waits) < 1
+
+
+def test_polls_avoid_a_member_that_has_a_job_beside_a_slow_result(monkeypatch):
+    world = Workers(monkeypatch, seed=1, members=2, max_concurrency=2)
+    scheduler, waits = world.scheduler, []
+    first_member = pc.Proxy(world.client(1), "PYRO:it@127.0.0.1:1", Worker, 120)
+
+    def poll():
+        proxy = pc.Proxy(world.client(0), "it", Worker, 120)
+        for _ in range(100):
+            scheduler.sleep(0.1)
+            began = scheduler.now
+            with pytest.raises(KeyError):
+                proxy.result()
+            waits.append(scheduler.now - began)
+
+    try:
+        world.calls.append(Call(1, at=0, seconds=60, timeout=120))
+        scheduler.spawn(lambda: first_member.plain(0))
+        scheduler.spawn(lambda: first_member.result(30))
+        scheduler.spawn(poll)
+        scheduler.run_until(world.start + 200)
+    finally:
+        scheduler.close()
+    assert len(waits) == 100
     assert max(waits) < 1
 
 
