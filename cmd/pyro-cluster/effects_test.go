@@ -51,12 +51,13 @@ var nameEffects = []effect{
 	{line: "ns import -", input: `{"name":"bank","members":[{"member":"db1","uri":"$LIVE","primary":true}]}`, code: exitFailed},
 	{line: "ns import -", input: `{"name":"bank","tags":["v1"]}`, code: exitFailed},
 	{line: "ns import -", input: `{"name":"bank2","members":[{"member":"retired","uri":"$DEAD"}]}`, code: exitFailed},
-	{line: "ns import -", input: `{"name":"bank2","members":[{"member":"db0","uri":"$DEAD"},{"member":"db1","uri":"$LIVE"}]}`, code: exitFailed},
 	{line: "ns import -", input: `{"name":"shop","members":[{"member":"db1","uri":"$LIVE"}]}`, code: exitFailed},
 	{line: "ns import -", input: `{"name":"new","tags":["v1"]}`, code: exitFailed},
 	{line: "ns import -", input: `{"name":"pair","tags":["contract:old"],"members":[{"member":"first","uri":"$LIVE"},{"member":"second","uri":"$LIVE"}]}`},
 	{line: "ns import - --force", input: `{"name":"bank","members":[{"member":"db1","uri":"$DEAD"}]}`, changes: "member bank db1"},
-	// These two complete what an interrupted import has left.
+	// These imports complete what an interrupted one has left, whichever member is missing.
+	{line: "ns import -", input: `{"name":"bank2","members":[{"member":"db0","uri":"$DEAD"},{"member":"db1","uri":"$LIVE"}]}`, changes: "member bank2 db0"},
+	{line: "ns leave bank2 db0", changes: "member bank2 db0"},
 	{line: "ns import -", input: `{"name":"bank2","tags":["v1"],"members":[{"member":"db1","uri":"$LIVE"},{"member":"db2","uri":"$LIVE"}]}`,
 		changes: "group bank2, member bank2 db2"},
 	{line: "ns import -", input: `{"name":"till","uri":"$LIVE","tags":["group:tills"]} {"name":"tills","members":[{"member":"t2","uri":"$LIVE"}]}`,
