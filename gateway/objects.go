@@ -161,17 +161,21 @@ func (all *objects) dropLocked(o *object) {
 // closeLocked closes an object in the background, since closing may block.
 func (all *objects) closeLocked(o *object) {
 	o.timer.Stop()
+	if all.closed { // A request has outlasted the shutdown, and nothing may join a WaitGroup during its Wait.
+		go o.Close()
+		return
+	}
 	all.closing.Go(func() { o.Close() }) // its error is always nil
 }
 
 // close closes all objects.  Calls in flight fail.
 func (all *objects) close() {
 	all.mu.Lock()
-	all.closed = true
 	for _, o := range all.open {
 		delete(all.open, o.objectKey)
 		all.closeLocked(o)
 	}
+	all.closed = true
 	all.mu.Unlock()
 	all.closing.Wait()
 }
