@@ -9,7 +9,7 @@ import time
 import weakref
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from typing import Protocol
 
 from Pyro5 import protocol
 from Pyro5.core import URI
@@ -25,9 +25,6 @@ from ._backoff import MAX_CONNECT_TIMEOUT, Backoffs, Dial, Stage
 from ._connection import Connection, Metadata, Refused
 from ._outlier import FailureRate
 from ._pool import Pool
-
-if TYPE_CHECKING:
-    from ._call import Call
 
 TRANSPORT_ERRORS = (OSError, CommunicationError)
 
@@ -89,10 +86,17 @@ def _dialling(stage: Stage) -> Iterator[Dial]:
         stage.end(dial)
 
 
+class _Named(Protocol):
+    """All that a member knows of a call."""
+
+    @property
+    def name(self) -> str: ...
+
+
 class Member:
     """A server. Threads share it without a lock: each step is one atomic operation on a list or a set."""
 
-    calls = PerProcess[set["Call"]](lambda _: set())  # the calls in flight
+    calls = PerProcess[set[_Named]](lambda _: set())  # the calls in flight
     streams = PerProcess[dict[object, str]](lambda _: {})  # the method of each open iterator
     _next_probe = PerProcess(lambda _: 0.0)
 
