@@ -54,9 +54,10 @@ type object struct {
 	asking chan struct{} // a lock, so that only one request fetches the description
 
 	// objects.mu guards what follows.
-	users int
-	used  time.Time // time of the last enter or leave
-	timer *time.Timer
+	users     int
+	used      time.Time // time of the last enter or leave
+	timer     *time.Timer
+	isClosing bool
 }
 
 func newObjects(names naming.Registry, opts Options) *objects {
@@ -160,6 +161,10 @@ func (all *objects) dropLocked(o *object) {
 
 // closeLocked closes an object in the background, since closing may block.
 func (all *objects) closeLocked(o *object) {
+	if o.isClosing { // Only the first Close waits for the connections.
+		return
+	}
+	o.isClosing = true
 	o.timer.Stop()
 	if all.closed { // A request has outlasted the shutdown, and nothing may join a WaitGroup during its Wait.
 		go o.Close()
@@ -168,7 +173,7 @@ func (all *objects) closeLocked(o *object) {
 	all.closing.Go(func() { o.Close() }) // its error is always nil
 }
 
-// close closes all objects.  Calls in flight fail.
+// close closes all cached objects, whose calls in flight fail.  The last leave closes a dropped one.
 func (all *objects) close() {
 	all.mu.Lock()
 	for _, o := range all.open {
