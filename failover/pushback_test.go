@@ -2,6 +2,7 @@ package failover
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -374,7 +375,7 @@ func TestPollsThatRaiseAvoidAMemberWithALongJob(t *testing.T) {
 						time.Sleep(100 * time.Millisecond)
 						began := time.Now()
 						err := poller.Call(t.Context(), "result", nil)
-						if took := time.Since(began); took > time.Second {
+						if took := time.Since(began); took > time.Second || !errors.Is(err, python.KeyError) {
 							t.Errorf("poll %d waited for %v, and got %v", i, took, err)
 						}
 					}

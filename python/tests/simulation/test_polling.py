@@ -23,23 +23,25 @@ class Workers(World):
     service = Worker
 
 
+def poll(world, waits):
+    """Ask for a missing result a hundred times, and record how long each answer takes."""
+    proxy = pc.Proxy(world.client(0), "it", Worker, 120)
+    for _ in range(100):
+        world.scheduler.sleep(0.1)
+        began = world.scheduler.now
+        with pytest.raises(KeyError):
+            proxy.result()
+        waits.append(world.scheduler.now - began)
+
+
 @pytest.mark.parametrize("submitter", [0, 1], ids=["own job", "job of another client"])
 def test_polls_that_raise_avoid_a_member_with_a_long_job(monkeypatch, submitter):
     world = Workers(monkeypatch, seed=1, members=2, max_concurrency=1)
     scheduler, waits = world.scheduler, []
 
-    def poll():
-        proxy = pc.Proxy(world.client(0), "it", Worker, 120)
-        for _ in range(100):
-            scheduler.sleep(0.1)
-            began = scheduler.now
-            with pytest.raises(KeyError):
-                proxy.result()
-            waits.append(scheduler.now - began)
-
     try:
         for _ in range(3):
-            scheduler.spawn(poll)
+            scheduler.spawn(lambda: poll(world, waits))
         world.run([Call(submitter, at=0, seconds=60, timeout=120)])
     finally:
         scheduler.close()
@@ -52,20 +54,11 @@ def test_polls_avoid_a_member_that_has_a_job_beside_a_slow_result(monkeypatch):
     scheduler, waits = world.scheduler, []
     first_member = pc.Proxy(world.client(1), "PYRO:it@127.0.0.1:1", Worker, 120)
 
-    def poll():
-        proxy = pc.Proxy(world.client(0), "it", Worker, 120)
-        for _ in range(100):
-            scheduler.sleep(0.1)
-            began = scheduler.now
-            with pytest.raises(KeyError):
-                proxy.result()
-            waits.append(scheduler.now - began)
-
     try:
         world.calls.append(Call(1, at=0, seconds=60, timeout=120))
         scheduler.spawn(lambda: first_member.plain(0))
         scheduler.spawn(lambda: first_member.result(30))
-        scheduler.spawn(poll)
+        scheduler.spawn(lambda: poll(world, waits))
         scheduler.run_until(world.start + 200)
     finally:
         scheduler.close()
