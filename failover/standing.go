@@ -85,8 +85,9 @@ func (p *Proxy) currentTier(c *candidate, now int64, key keyHash) int {
 	return tier + tierEjected
 }
 
-// mayRelieve reports whether c may get a call merely because another member is busy or slow, unless it
-// keeps failing.  It must be healthy, and in no worse a zone.  busy is nil if that member has left the group.
+// mayRelieve reports whether c is fit to take a call from a member that is merely busy or slow.  It must
+// be healthy, and in no worse a zone.  busy is nil if that member has left the group.  Callers also check
+// keepsFailing, since each has its own evidence of what the other member is busy with.
 func (c *candidate) mayRelieve(busy *candidate, now int64) bool {
 	return c.isHealthy(now) && (busy == nil || c.tier <= busy.tier)
 }
