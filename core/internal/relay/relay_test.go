@@ -21,6 +21,8 @@ func TestAppend(t *testing.T) {
 	}{
 		{"serpent", "serpent", header + "('bank','deposit',('bank',1,'x'),{'a':'1'})", "obj_1", header + "('obj_1','deposit',('bank',1,'x'),{'a':'1'})"},
 		{"serpent, a quote in the new id", "serpent", header + "('bank','deposit',('bank',1,'x'),{'a':'1'})", "o'1", ""},
+		{"serpent, a NUL in the new id", "serpent", header + "('bank','deposit',(),{})", "o\x001", ""},
+		{"serpent, a line break in the new id", "serpent", header + "('bank','deposit',(),{})", "o\n1", ""},
 		{"serpent, a quote in the old id", "serpent", header + `("ba'nk",'deposit',('bank',1,'x'),{'a':'1'})`, "o", header + "('o','deposit',('bank',1,'x'),{'a':'1'})"},
 		{"serpent, spaces", "serpent", header + "( 'bank', 'deposit', ('bank',1,'x'), {'a':'1'})", "o", ""},
 		{"json", "json", `{"object": "bank", "method": "deposit", "params": ["bank", 1, "x"], "kwargs": {"a": "1"}}`, `ö"1`,

@@ -63,7 +63,8 @@ func (t *target) appendFor(dst []byte, s python.Serializer, payload []byte, obje
 func appendID(dst []byte, serializer, id string) ([]byte, bool) {
 	switch serializer {
 	case "serpent":
-		if strings.ContainsAny(id, `'\`) {
+		needsEscapes := strings.ContainsAny(id, "'\\\x00\r\n")
+		if needsEscapes {
 			return dst, false
 		}
 		return append(append(append(dst, '\''), id...), '\''), true
