@@ -17,8 +17,8 @@
 //
 // Several rounds follow.  Each is a burst of overlapping faults, and then liveness checks:
 // every client must succeed again while one node stays faulty, and every node must become ready once
-// that has ended too.  Then the leader of a bare quorum gets a full or hung disk, and must acknowledge
-// nothing; TestLeadersDisk runs only that step.
+// that has ended too.  In half of the schedules, the leader of a bare quorum then gets a full or hung
+// disk, and must acknowledge nothing; TestLeadersDisk runs only that step.
 //
 // The safety checks come last.  A node that stops without a cause, a panic, and a
 // goroutine that outlives its node are failures as well.  A failure keeps the clients' histories, and

@@ -94,7 +94,11 @@ func runSchedule(t *testing.T, seed uint64, dir string) {
 			return
 		}
 	}
-	w.checkLeadersDisk(pick(d, hungDisk, fullDisk))
+	// This check cuts the power of a quorum and restarts every node, so the final checks then see what is
+	// on the disks.  Without it they see what the faults have left in the nodes' memory and connections.
+	if d.oneIn(2) {
+		w.checkLeadersDisk(pick(d, hungDisk, fullDisk))
+	}
 	w.must("after all faults", w.clients.AwaitProgress(recoveryTimeout))
 	w.log.Info("final checks")
 	w.clients.Check()
