@@ -2,8 +2,6 @@
 # Puts fixed bugs back, one at a time, and fails unless the simulation finds each of them in time.
 # Arguments select patches of internal/e2e/simulation/testdata/bugs by name.  The checkout stays as it
 # is: the compiler gets the patched files as an overlay.
-#
-# A patch of a bug that few schedules show has a line "Seed: N".  That schedule is then repeated.
 set -eu
 cd "$(dirname "$0")/.."
 bugs=internal/e2e/simulation/testdata/bugs
@@ -26,10 +24,8 @@ for bug; do
 
 	out=bin/simulate/$bug
 	rm -rf "$out" && mkdir -p "$out"
-	seed=$(sed -n 's/^Seed: //p' "$patch")
-	repeat=${seed:+-simulate.repeat}
 	began=$(date +%s)
-	if ! GOMAXPROCS=1 GOGC=400 "$work/simulation" -test.run Simulation -simulate.duration "${LIMIT:-2m}" -simulate.seed "${seed:-${SEED:-0}}" $repeat -simulate.output "$out" >"$out/output" 2>&1 &&
+	if ! GOMAXPROCS=1 GOGC=400 "$work/simulation" -test.run Simulation -simulate.duration "${LIMIT:-2m}" -simulate.seed "${SEED:-0}" -simulate.output "$out" >"$out/output" 2>&1 &&
 		symptom=$(cat "$out/output" "$out"/*/log.txt | grep -E -m1 "$(sed -n 's/^Symptom: //p' "$patch")"); then
 		echo "$bug: found after $(($(date +%s) - began)) s, $(tail -n 1 "$out/output" | sed 's/, FAILED//')"
 		echo "$symptom" | sed 's/^ */    /' | cut -c -240
