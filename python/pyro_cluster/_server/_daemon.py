@@ -246,7 +246,9 @@ class Daemon:
                     self._connections.discard(connection)
                     self._release_iterators(connection)
         except ssl.SSLError as error:
-            is_hang_up = end == "closed" and isinstance(error, ssl.SSLEOFError | ssl.SSLZeroReturnError)
+            was_closed = end == "closed" and isinstance(error, ssl.SSLEOFError | ssl.SSLZeroReturnError)
+            was_reset_before_handshake = error.errno == errno.ENOTCONN
+            is_hang_up = was_closed or was_reset_before_handshake
             log.log(logging.DEBUG if is_hang_up else logging.WARNING, "TLS with %s: %s", peer, error)
         except (OSError, errors.CommunicationError) as error:
             log.debug("connection from %s ended: %s", peer, error)

@@ -1,7 +1,10 @@
 """What a server does when all its clients connect at once, and with a health check that keeps its connection."""
 
 import contextlib
+import logging
 import socket
+import ssl
+import struct
 import sys
 import threading
 from unittest import mock
@@ -67,6 +70,28 @@ def test_age_counts_only_in_a_full_backlog_that_cannot_see_hang_ups(monkeypatch,
         assert (arrival is None) == (is_full and not sees_hang_ups)
         if arrival:
             arrival.sock.close()
+
+
+def test_a_client_that_resets_before_the_tls_handshake_causes_no_warning(caplog):
+    accepted, reset = threading.Event(), threading.Event()
+
+    def late_tls():
+        accepted.set()
+        reset.wait(60)
+        return ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+
+    caplog.set_level(logging.DEBUG, "pyro_cluster.serve")
+    with new_daemon(tls=late_tls) as daemon:
+        daemon.start()
+        with socket.create_connection(("127.0.0.1", daemon.port)) as impatient:
+            address = str(impatient.getsockname())
+            impatient.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+            impatient.sendall(b"hello")
+            assert accepted.wait(60)
+        reset.set()
+        records = wait_until(lambda: [record for record in caplog.records if address in record.getMessage()])
+
+    assert [record.levelname for record in records] == ["DEBUG"]
 
 
 @contextlib.contextmanager
