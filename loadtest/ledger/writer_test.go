@@ -327,6 +327,7 @@ func FuzzRead(f *testing.F) {
 	f.Add([]byte(file(numbered(1, 2)...)))
 	f.Add([]byte(file() + file() + "x"))
 	f.Add([]byte("pyro"))
+	f.Add([]byte(file() + "00000000\xff\xff\xff\xff0000"))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		ids, err := collect(Read(strings.NewReader(string(data))))
 		if !strings.HasPrefix(string(data), file()) {
@@ -338,8 +339,18 @@ func FuzzRead(f *testing.F) {
 		if torn := len(data)%16 != 0; torn != errors.Is(err, io.ErrUnexpectedEOF) || torn != (err != nil) {
 			t.Fatalf("%d bytes: %v", len(data), err)
 		}
-		if want := len(data)/16 - 1; strings.Count(string(data), file()) == 1 && len(ids) != want {
-			t.Fatalf("%d bytes: got %d ids, want %d", len(data), len(ids), want)
+		calls, notes := 0, 0
+		for rest := data[16:]; len(rest) >= 16; rest = rest[16:] {
+			record := ID(rest[:16])
+			if record.Caller() == noteCaller {
+				notes++
+			} else if record != header {
+				calls++
+			}
+		}
+		// A note is no call, and can mark the next call as refused.
+		if len(ids) > calls || len(ids) < calls-notes {
+			t.Fatalf("got %d ids of %d calls and %d notes", len(ids), calls, notes)
 		}
 	})
 }
