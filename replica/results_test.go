@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"log/slog"
 	"testing"
 	"time"
 
@@ -91,7 +92,8 @@ func TestSessionsAreBounded(t *testing.T) {
 
 // What is not a replica's is an error, and no panic.
 func FuzzState(f *testing.F) {
-	s := newState(&bank{}, nil, nil)
+	logger := slog.New(slog.DiscardHandler)
+	s := newState(&bank{}, nil, logger)
 	s.results.remember(numbered(1, 1, 1), outcome{payload: []byte("a")}, 5)
 	_, all, err := s.snapshot()
 	if err != nil {
@@ -101,7 +103,7 @@ func FuzzState(f *testing.F) {
 	f.Add((&callsHead{}).append(nil))
 	f.Add(appendMark(3))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		s := newState(&bank{}, nil, nil)
+		s := newState(&bank{}, nil, logger)
 		if err := s.restore(data); err == nil {
 			if _, again, err := s.snapshot(); err != nil || len(again) == 0 {
 				t.Errorf("a state that was restored has no snapshot: %v", err)
