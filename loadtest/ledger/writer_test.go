@@ -327,7 +327,7 @@ func FuzzRead(f *testing.F) {
 	f.Add([]byte(file(numbered(1, 2)...)))
 	f.Add([]byte(file() + file() + "x"))
 	f.Add([]byte("pyro"))
-	f.Add([]byte(file() + "00000000\xff\xff\xff\xff0000"))
+	f.Add([]byte(file() + "00000000\xff\xff\xff\xff0000")) // the caller of this record marks it as a note
 	f.Fuzz(func(t *testing.T, data []byte) {
 		ids, err := collect(Read(strings.NewReader(string(data))))
 		if !strings.HasPrefix(string(data), file()) {
