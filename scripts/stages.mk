@@ -107,6 +107,7 @@ test-gray: venv ## how often each kind of client waits for a node that is half a
 
 .PHONY: test-events
 test-events: venv ## what each kind of event client loses and doubles in each situation, Linux with iproute2 (EVENTS='-run TestEvents/cut -v')
+	@go list -tags conformance -deps -test ./internal/e2e/conformance ./cmd/pyro-cluster >/dev/null # Go cannot download modules in the namespace.
 	scripts/in-memory.sh $(NAMESPACE) --net env $(GO) test -tags conformance -count=1 -timeout 20m -parallel 4 -run TestEvents ./internal/e2e/conformance -conformance.machines $(EVENTS)
 
 # Runs a command in a new network with addresses that are not loopback, because nodes trust loopback more.
