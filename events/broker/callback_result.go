@@ -30,6 +30,11 @@ func (r callbackResult) failsAllEvents() bool {
 
 // resultOf classifies the error of a call.
 func resultOf(err error) callbackResult {
+	// The fence refuses only the first write of a request. Under TLS the proxy cannot tell that
+	// nothing was sent, and reports an unknown outcome.
+	if errors.Is(err, errFenced) {
+		return callbackUnreachable
+	}
 	switch core.OutcomeOf(err) {
 	case core.CallOK:
 		return callbackReturned

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"reflect"
@@ -29,6 +30,7 @@ type FakeCluster struct {
 	t      *testing.T
 	State  *fsm.State
 	events memory
+	tls    *tls.Config // for the calls of callbacks
 	// Appended is called after events are committed and before the publisher gets the reply. It may
 	// be nil.
 	Appended func(by *FakeNode)
@@ -61,7 +63,13 @@ type FakeNode struct {
 // clock, a busy machine would let the brokers' leases and timeouts expire.
 func NewFakeCluster(t *testing.T, ids ...string) *FakeCluster {
 	t.Helper()
-	c := &FakeCluster{t: t, State: fsm.New(), Net: fakenet.New(t), nodes: map[string]*FakeNode{}}
+	return newFakeClusterWithTLS(t, nil, ids...)
+}
+
+// newFakeClusterWithTLS returns a cluster whose nodes call their callbacks over TLS, unless config is nil.
+func newFakeClusterWithTLS(t *testing.T, config *tls.Config, ids ...string) *FakeCluster {
+	t.Helper()
+	c := &FakeCluster{t: t, tls: config, State: fsm.New(), Net: fakenet.New(t), nodes: map[string]*FakeNode{}}
 	c.State.Observe(func(changes []fsm.Change) {
 		for _, n := range c.nodes { // Apply holds c.mu
 			n.Broker.Changes(changes)
@@ -88,7 +96,7 @@ func NewFakeCluster(t *testing.T, ids ...string) *FakeCluster {
 func (c *FakeCluster) start(id string) *FakeNode {
 	c.t.Helper()
 	ctx, cancel := context.WithCancel(context.WithoutCancel(c.t.Context()))
-	n := &FakeNode{c: c, id: id, Broker: New(Options{Proxy: core.ProxyOptions{Dial: c.Net.Dial}})}
+	n := &FakeNode{c: c, id: id, Broker: New(Options{Proxy: core.ProxyOptions{Dial: c.Net.Dial, TLS: c.tls}})}
 	done := make(chan struct{})
 	n.Stop = func() { cancel(); <-done }
 	c.mu.Lock()
