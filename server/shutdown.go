@@ -24,8 +24,8 @@ const (
 //  1. The node stops attracting work.  Lookups return another node, ordinary listeners move, no durable
 //     callback begins, and the gateway refuses new requests.  What is running now has drainTimeout, and
 //     all of it runs side by side, so no step spends the time of another.
-//  2. A leader waits for its routed and replicated calls, which a change of leader could run again, and
-//     transfers leadership.  It serves names, events and polling workers until then.
+//  2. A leader waits for its replicated calls, which a change of leader could run again, and transfers
+//     leadership.  It then waits for its routed calls, and serves names and events until they have ended.
 //  3. The node waits for its running callbacks.  They may call it, so the port is still open.
 //  4. It closes the port, and waits for the remaining calls and the gateway's requests.
 //  5. It stops Raft.
@@ -53,10 +53,14 @@ func (n *Node) shutdown(group *services) error {
 	movingClients.Wait()
 
 	if raft.IsLeader() && len(raft.LocalView().Nodes()) > 1 {
-		n.drainForwarded(draining)
+		n.conductor.Drain()
+		areVisitorsGone := n.daemon.DismissVisitors()
+		waitUntil(draining, func() bool { return !n.conductor.HasClients() })
 		resume := n.pauseObjects(finishing)
 		raft.StepDown(stopping)
 		resume()
+		// Durable callbacks pause until the transfer, and a routed call may be waiting for one.
+		waitUntil(draining, areVisitorsGone)
 	}
 
 	n.events.Drain(draining)
@@ -78,11 +82,9 @@ func (n *Node) shutdown(group *services) error {
 	return nil
 }
 
-// drainForwarded refuses new calls of routed and replicated objects, and waits for the accepted ones.
-func (n *Node) drainForwarded(ctx context.Context) {
-	n.conductor.Drain()
-	areGone := n.daemon.DismissVisitors()
-	for !areGone() && ctx.Err() == nil {
+// waitUntil returns when isDone reports true, or when ctx ends.
+func waitUntil(ctx context.Context, isDone func() bool) {
+	for !isDone() && ctx.Err() == nil {
 		deadline.Sleep(ctx, drainPoll)
 	}
 }

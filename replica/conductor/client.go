@@ -83,8 +83,12 @@ func (s *Service) forward(ctx context.Context, v *core.Visitor, t *fsm.Topic, ke
 	}
 	core.AnnotateReply(ctx, "PCNS", nil) // all clients share the object, so they may share connections
 	v.Describe(c.definition.announce(c.offered, s.cluster.LocalView().Format()))
+	s.clients.Add(1)
 	return c, nil
 }
+
+// HasClients reports whether any client of a replicated object is connected to this node.
+func (s *Service) HasClients() bool { return s.clients.Load() > 0 }
 
 // client is a client's connection to a replicated object through this node.  Its calls are
 // sequential.
@@ -112,6 +116,7 @@ type client struct {
 // Close implements core.Forwarder.
 func (c *client) Close() error {
 	c.service.unwatchInterface(c)
+	c.service.clients.Add(-1)
 	return nil
 }
 

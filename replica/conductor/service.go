@@ -97,7 +97,8 @@ type Service struct {
 	relays  relays
 	late    sync.WaitGroup // goroutines that may outlive a term
 	counted counters
-	yielded time.Time // when yieldIfCutOff last transferred leadership; only it uses the field
+	clients atomic.Int64 // number of open client connections
+	yielded time.Time    // when yieldIfCutOff last transferred leadership; only it uses the field
 
 	// retryCtx ends the retries during a shutdown.  All nodes may be stopping, so that there will be
 	// no leader to wait for.

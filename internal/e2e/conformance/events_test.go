@@ -59,6 +59,7 @@ var eventSituations = []struct {
 	{name: "SIGTERM of the leader with a forwarded slow call", kinds: eventKinds(worker), run: func(t *testing.T, b *eventTestbed) {
 		b.stopNodeInSlowCall(t, b.far, forwardedWork)
 	}},
+	{name: "SIGTERM of the leader with a slow routed call", kinds: faultKinds, run: stopNodeInRoutedCall},
 	{name: "cut-off leader", kinds: failingOver(faultKinds), run: cutNodeOff},
 	{name: "cut-off follower", kinds: failingOver(faultKinds), nearFollows: true, run: cutNodeOff},
 	{name: "topic created behind a cut", kinds: failingOver(eventKinds(publisher)), nearFollows: true, run: createTopicBehindCut},
@@ -127,9 +128,19 @@ func stopNode(s syscall.Signal) func(*testing.T, *eventTestbed) {
 
 // stopNodeInSlowCall stops the leader during a replicated call, which a stock client has sent to the node entry.
 func (b *eventTestbed) stopNodeInSlowCall(t *testing.T, entry int, work time.Duration) {
-	object := newTestbed(t, b.nodes, pythonReplicated, 1, 0)
-	object.clients = []*client{{stockClient, object.startPythonClients(t).invoker(stockClient, b.direct[entry])}}
 	b.callbackPause = work
+	b.stopNodeInCallOf(t, pythonReplicated, entry, work)
+}
+
+// stopNodeInRoutedCall stops the leader while it routes a call.  That call does not depend on the
+// leadership, so it must not pause durable callbacks.
+func stopNodeInRoutedCall(t *testing.T, b *eventTestbed) {
+	b.stopNodeInCallOf(t, pythonGroup, b.near, longWork)
+}
+
+func (b *eventTestbed) stopNodeInCallOf(t *testing.T, server serverKind, entry int, work time.Duration) {
+	object := newTestbed(t, b.nodes, server, 1, 0)
+	object.clients = []*client{{stockClient, object.startPythonClients(t).invoker(stockClient, b.direct[entry])}}
 	b.checkNodeFault(t, jobPause, func() {
 		id, wait := object.clients[0].begin(generous, "write", sleep(work))
 		object.awaitStart(t, id)
