@@ -59,6 +59,10 @@ type ClientOptions struct {
 	// SilenceTimeout is the keepalive timeout: the client fails over when a node has answered
 	// neither calls nor pings for this long. Zero means 2 s. Within one network, 300 ms is enough.
 	SilenceTimeout time.Duration
+	// PublishRetryTimeout is how long [Client.Publish] and [Client.PublishAsync] keep trying while it is
+	// certain that no node has an event. Later events wait behind it. Zero means 30 s, and a negative
+	// value means no limit.
+	PublishRetryTimeout time.Duration
 	// Logger gets failovers and losses of events. Nil discards them.
 	Logger *slog.Logger
 }

@@ -21,7 +21,7 @@ import (
 const (
 	maxWaitingBatches   = 4                             // full batches that the client buffers before publishers block
 	publishTimeout      = BlockTimeout + 10*time.Second // how long to wait for the reply to one batch
-	publishRetryTimeout = 30 * time.Second              // how long to retry a batch that certainly reached no node
+	publishRetryTimeout = 30 * time.Second              // the default of ClientOptions.PublishRetryTimeout
 	confirmTimeout      = 5 * time.Second               // how long to query the outcome of a batch that a node may have
 )
 
@@ -95,9 +95,9 @@ func (p *publisher) init() {
 // the order of its calls.
 //
 // An event is never published twice. While it is certain that no node has it, the client tries
-// other nodes, until ctx ends or for 30 s. When ctx ends, the event is withdrawn unless a node may
-// already have it. After an error the event may have been published, unless [core.OutcomeOf] says
-// that it was not.
+// other nodes, until ctx ends or for [ClientOptions].PublishRetryTimeout, which is 30 s by default.
+// When ctx ends, the event is withdrawn unless a node may already have it. After an error the event
+// may have been published, unless [core.OutcomeOf] says that it was not.
 //
 // For a durable topic, Publish waits until a quorum has the event on disk. If the node does not
 // reply, the client retries at the others for 5 s, and the topic deduplicates. The error wraps
@@ -248,7 +248,8 @@ func (b *outgoingBatch) remaining() []byte {
 // send publishes batches until the client is closed.
 func (c *Client) send() {
 	p := &c.publisher
-	nodes := c.group(c.session.PickOr(failover.PickFirst()), attemptTimeout, publishRetryTimeout)
+	retryTimeout := cmp.Or(c.opts.PublishRetryTimeout, publishRetryTimeout)
+	nodes := c.group(c.session.PickOr(failover.PickFirst()), attemptTimeout, retryTimeout)
 	defer nodes.Close()
 	defer p.end()
 	for c.ctx.Err() == nil {

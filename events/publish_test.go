@@ -343,6 +343,34 @@ func TestPublishWithoutNodes(t *testing.T) {
 	})
 }
 
+func TestPublishRetryTimeout(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeNet(t)
+		clientWith := func(timeout time.Duration) *Client {
+			c, err := NewClient([]string{"a"}, ClientOptions{Proxy: core.ProxyOptions{Dial: f.Dial}, PublishRetryTimeout: timeout})
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(func() { c.Close() })
+			return c
+		}
+		limited, unlimited := clientWith(time.Minute), clientWith(-1)
+		mustPublishAsync(t, limited, "given up")
+		mustPublishAsync(t, unlimited, "first")
+		time.Sleep(2 * time.Minute)
+		mustPublishAsync(t, unlimited, "second")
+
+		var p published
+		f.serve("a:9090", taking(&p))
+		checkOutcome(t, "with a limit", limited.Flush(t.Context()), core.CallNotExecuted, context.DeadlineExceeded)
+		if err := unlimited.Flush(t.Context()); err != nil {
+			t.Error(err)
+		}
+		p.want(t, "1: first", "2: second")
+	})
+}
+
 // Close tells what may have been published from what was not.
 func TestCloseWhilePublishing(t *testing.T) {
 	t.Parallel()

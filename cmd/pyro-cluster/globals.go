@@ -116,7 +116,8 @@ func (g *globals) withEvents(ctx context.Context, f func(ctx context.Context, c 
 		return err
 	}
 	proxy.ConnectTimeout = g.timeout
-	c, err := events.NewClient(g.nodes, events.ClientOptions{Proxy: proxy})
+	// Only --timeout limits a publication, so that a pipe without it outlasts any outage.
+	c, err := events.NewClient(g.nodes, events.ClientOptions{Proxy: proxy, PublishRetryTimeout: -1})
 	if err != nil {
 		return usageError(err, "name the nodes as host:port,host:port")
 	}

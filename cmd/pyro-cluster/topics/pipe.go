@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -44,13 +45,16 @@ func (s span) String() string {
 }
 
 // pipe publishes standard input.  It waits for the outcome of each batch before it begins the next, so
-// that it notices a failure at once, and knows which lines that concerns.
+// that it notices a failure at once, and knows which lines that concerns.  While no node is reachable
+// the client keeps the batch, so the pipe stops reading and the lines stay in order.
 type pipe struct {
 	*publication
-	timeout     time.Duration // limit for each wait for the nodes; zero or less leaves that to the client
-	warnings    io.Writer
-	unconfirmed span // the lines that are being published
-	hasWarned   bool
+	timeout     time.Duration // limit for each wait for the nodes; zero or less means none
+	unconfirmed span          // the lines that are being published
+	hasDoubts   bool          // the outcome of some lines is unknown
+
+	mu       sync.Mutex // guards warnings
+	warnings io.Writer
 }
 
 // standardInput publishes each line as soon as it is there.  Its error names the lines that are in doubt.
@@ -62,7 +66,7 @@ func (f *publication) standardInput(cmd *cobra.Command) error {
 	switch {
 	case p.unconfirmed != span{}:
 		return fmt.Errorf("%v may not be published, and later lines are not: %w", p.unconfirmed, err)
-	case err == nil && p.hasWarned:
+	case err == nil && p.hasDoubts:
 		return errors.New("some lines may not be published, see above")
 	}
 	return err
@@ -75,7 +79,8 @@ func (p *pipe) run(ctx context.Context, c *events.Client, in io.Reader) error {
 		if !ok {
 			break
 		}
-		if err := p.publishBatch(ctx, c, first, lines); err != nil {
+		publish := func() error { return p.publishBatch(ctx, c, first, lines) }
+		if err := p.reportingOutages(ctx, c, publish); err != nil {
 			return err
 		}
 	}
@@ -159,15 +164,23 @@ func (p *pipe) flush(ctx context.Context, c *events.Client) error {
 	err := c.Flush(ctx)
 	mayArrive := core.OutcomeOf(err) == core.CallUnknown && ctx.Err() == nil
 	if mayArrive {
-		reason := p.Text(errtext.Plain(err.Error()))
-		fmt.Fprintf(p.warnings, "pyro-cluster: events pub: %v may not be published: %s\n", p.unconfirmed, reason)
-		p.hasWarned = true
+		p.warn(fmt.Sprintf("%v may not be published: %s", p.unconfirmed, p.reason(err)))
+		p.hasDoubts = true
 	} else if err != nil {
 		return err
 	}
 	p.unconfirmed = span{}
 	return nil
 }
+
+func (p *pipe) warn(text string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	fmt.Fprintln(p.warnings, "pyro-cluster: events pub:", text)
+}
+
+// reason returns the text of an error for a warning.
+func (p *pipe) reason(err error) string { return p.Text(errtext.Plain(err.Error())) }
 
 // limited returns the context for one wait.
 func (p *pipe) limited(ctx context.Context) (context.Context, context.CancelFunc) {

@@ -32,7 +32,9 @@ func (p Program) pub() *cobra.Command {
 
 A message that is JSON is sent as that value (5, true, null, [1,2], {"a":1}, "5"), and any other as text; --string sends all as text.  Blank lines are skipped, except with --string.
 
-With - it stops at the first line that it cannot publish, and names it.  If a line may have arrived, it names that one, continues, and fails at the end.  A --timeout on the command line limits each publication, and not the whole input.
+With - the command outlasts an outage.  While no node is reachable, it warns, stops reading, and keeps the lines in order.  If it cannot tell whether a line has arrived, it does not send that line again: it names the line, continues, and fails at the end of the input.
+
+The command stops at a line that the nodes refuse, for example because the ACL denies the topic.  A --timeout on the command line also stops it when a publication takes that long, but does not limit the whole input.
 
 With --id a durable topic takes the event once, however often the command is repeated.  With --delay the consumer groups of a durable topic get it that much later.`,
 		Example: `  pyro-cluster events pub news "hello, world"

@@ -1,0 +1,132 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/tier"
+)
+
+// runningPipe is an "events pub -" whose warnings can be read while it runs.
+type runningPipe struct {
+	in   *io.PipeWriter
+	code chan int
+
+	mu     sync.Mutex // guards stderr
+	stderr strings.Builder
+}
+
+func (p *runningPipe) Write(b []byte) (int, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.stderr.Write(b)
+}
+
+func (p *runningPipe) warnings() string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.stderr.String()
+}
+
+func runPipe(ctx context.Context, args ...string) *runningPipe {
+	stdin, in := io.Pipe()
+	p := &runningPipe{in: in, code: make(chan int, 1)}
+	go func() {
+		defer stdin.Close()
+		p.code <- printError(p, run(ctx, environment{}, args, stdin, io.Discard, p))
+	}()
+	return p
+}
+
+func TestPipeWaitsForTheNodes(t *testing.T) {
+	t.Parallel()
+	checkPipesInOutage(t, 0)
+}
+
+// By default, a client gives a batch up after 30 s.
+func TestPipeOutlastsALongOutage(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	checkPipesInOutage(t, 33*time.Second)
+}
+
+// checkPipesInOutage stops the only node until each kind of pipe has warned, and then for the extra time.
+func checkPipesInOutage(t *testing.T, extra time.Duration) {
+	port, dir := testport.Reserve(t, 0, 1, 2), t.TempDir()
+	ns := join("127.0.0.1", port)
+	startNode := func() *command {
+		node := start(t, "server", "--data-dir", dir, "--host", "127.0.0.1", "--port", fmt.Sprint(port), "--expect", "1")
+		node.line("ready")
+		return node
+	}
+	stored := func(topic string) (numbers []string) {
+		for line := range strings.Lines(must(t, "events", "replay", topic, "--ns", ns)) {
+			fields := strings.Fields(line)
+			numbers = append(numbers, fields[len(fields)-1])
+		}
+		return numbers
+	}
+	// The plain pipes get more lines than the client buffers, so their batches could overtake each other.
+	kinds := []struct {
+		topic string
+		flags []string
+		lines int
+		pipe  *runningPipe
+	}{
+		{topic: "plain", lines: 12_000},
+		{topic: "timeout", flags: []string{"--timeout", "10m"}, lines: 3000},
+		{topic: "key", flags: []string{"--key", "k"}, lines: 20},
+		{topic: "delay", flags: []string{"--delay", "1s"}, lines: 20},
+	}
+
+	node := startNode()
+	for i, kind := range kinds {
+		must(t, "events", "create", kind.topic, "--ns", ns)
+		kinds[i].pipe = runPipe(t.Context(), append([]string{"events", "pub", kind.topic, "-", "--ns", ns}, kind.flags...)...)
+		fmt.Fprintln(kinds[i].pipe.in, 0)
+		eventually(t, "the first line of "+kind.topic, "[0]", func() string { return fmt.Sprint(stored(kind.topic)) })
+	}
+
+	node.stop()
+	for _, kind := range kinds {
+		go func() {
+			defer kind.pipe.in.Close()
+			for number := 1; number < kind.lines; number++ {
+				fmt.Fprintln(kind.pipe.in, number)
+			}
+		}()
+	}
+	for _, kind := range kinds {
+		hasWarned := func() string { return fmt.Sprint(strings.Contains(kind.pipe.warnings(), "no node is reachable")) }
+		eventually(t, "the warning of "+kind.topic, "true", hasWarned)
+	}
+	time.Sleep(extra)
+	startNode()
+
+	for _, kind := range kinds {
+		select {
+		case code := <-kind.pipe.code:
+			warnings := kind.pipe.warnings()
+			if code != exitOK || strings.Count(warnings, "\n") != 2 || !strings.Contains(warnings, "reachable again") {
+				t.Errorf("%s: exit %d, stderr %q, want success, and a line for each end of the outage", kind.topic, code, warnings)
+			}
+		case <-time.After(deadline):
+			t.Fatalf("%s: the pipe did not end in %v", kind.topic, deadline)
+		}
+		got := stored(kind.topic)
+		if len(got) != kind.lines {
+			t.Errorf("%s: %d events are stored, want %d", kind.topic, len(got), kind.lines)
+		}
+		for i, number := range got {
+			if number != fmt.Sprint(i) {
+				t.Fatalf("%s: event %d is %s", kind.topic, i, number)
+			}
+		}
+	}
+}
