@@ -107,7 +107,7 @@ class Connection:
             # The server's refusal is lost if it hangs up while the handshake is still being sent.
             raise Refused(f"the server hung up on a handshake of {len(payload):,} bytes: is that too large?") from error
         try:
-            answer = serializers.serializers_by_id[reply.serializer_id].loads(reply.data)
+            answer = _values.loads(serializers.serializers_by_id[reply.serializer_id], reply.data)
             if reply.type == protocol.MSG_CONNECTOK:
                 self.trusted_until = time.monotonic() + _TRUST_IDLE
                 self.metadata = Metadata(answer["meta"], reply.annotations)

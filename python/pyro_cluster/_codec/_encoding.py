@@ -21,7 +21,7 @@ from . import _annotations, _msgpack, _packed, _serpent, _values
 from ._notes import Notes, take_annotations
 from ._packed import Packed
 from ._subclasses import writer_for
-from ._values import JSON, MSGPACK, SERPENT, UNREADABLE_RESULT, Serializer
+from ._values import JSON, MARSHAL, MSGPACK, SERPENT, UNREADABLE_RESULT, Serializer
 
 _CALL, _RESULT = b"\x94", b"\x91"  # msgpack's arrays of four and of one
 # These marks are serpent comments. If they were annotations, a stock proxy in a member of an earlier release would
@@ -200,8 +200,8 @@ class ServerCodec:
             return (call["object"], call["method"], call["params"], call["kwargs"]) if kind == JSON else call
         if kind == MSGPACK:
             return _msgpack.parse(payload, self._offsets or b"", classes=True)
-        if kind == SERPENT:
-            target, method, args, kwargs = _serpent.parse(payload)
+        if kind in (SERPENT, MARSHAL):
+            target, method, args, kwargs = _values.parse(kind, payload)
             return target, method, serializer.recreate_classes(args), serializer.recreate_classes(kwargs)
         return serializer.loadsCall(payload)
 

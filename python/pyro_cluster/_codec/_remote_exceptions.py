@@ -185,7 +185,7 @@ def load(serializer: Serializer, payload: bytes) -> BaseException:
     """Return the exception in a payload, or raise SerializeError."""
     error = data = None
     with contextlib.suppress(Exception):  # Pyro5 calls constructors, which raise all kinds
-        error = serializer.loads(payload)
+        error = _values.loads(serializer, payload)
     if error is None or b"server" in payload or b"slots" in payload or b"message" in payload:
         with contextlib.suppress(Exception):
             data = _values.parse(serializer.serializer_id, payload)

@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import json
-import marshal
 from typing import Any
 
 from Pyro5 import config, errors
 
-from . import _losses, _msgpack, _packed, _serpent
+from . import _losses, _marshal, _msgpack, _packed, _serpent
 from ._notes import Noted, Notes
 from ._subclasses import writer_for
 
@@ -51,8 +50,15 @@ def parse(serializer_id: int, payload: bytes, offsets: bytes = b"", aware: bool 
     if serializer_id == JSON:
         return json.loads(bytes(payload))
     if serializer_id == MARSHAL:
-        return marshal.loads(payload)
+        return _marshal.parse(payload)
     raise errors.SerializeError(f"want one of Pyro5's own serializers, got number {serializer_id}")
+
+
+def loads(serializer: Serializer, payload: bytes) -> Any:
+    """Do what ``serializer.loads`` does, but safely for the bytes of a peer."""
+    if serializer.serializer_id == MARSHAL:
+        return serializer.recreate_classes(_marshal.parse(payload))
+    return serializer.loads(payload)
 
 
 def load_plain(serializer_id: int, payload: bytes, offsets: bytes = b"", notes: Notes | None = None) -> Any:
@@ -75,7 +81,7 @@ def load(serializer: Serializer, payload: bytes, context: str, typed: bool = Fal
         if serializer.serializer_id == MSGPACK:
             return _msgpack.parse(payload, offsets, classes=True)
         if serializer.serializer_id != SERPENT:
-            return serializer.loads(payload)
+            return loads(serializer, payload)
         value = serializer.recreate_classes(_serpent.parse(payload))
         return _serpent.restore_bytes(value) if b"'base64'" in payload else value
     except (errors.SerializeError, errors.SecurityError) as error:

@@ -17,7 +17,7 @@ from typing import Any
 
 from Pyro5 import config, errors, protocol, serializers, socketutil
 
-from .._codec import _annotations
+from .._codec import _annotations, _values
 from .._codec._wire import MAX_HANDSHAKE_BYTES, Message
 from .._io._keepalive import keep_alive
 from .._io._open_files import max_open_files, raise_file_limit
@@ -283,7 +283,7 @@ class Daemon:
         try:
             connection.read_body(request, self._max_handshake_bytes)
             serializer = serializer_of(request)
-            hello = serializer.loads(request.data)
+            hello = _values.loads(serializer, request.data)
             connection.credentials = self._validate(hello["handshake"])
             if not admitted:
                 if connection.credentials is None:  # the message begins like that of a full Pyro5 daemon

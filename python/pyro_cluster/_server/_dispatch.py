@@ -6,14 +6,13 @@ import contextlib
 import contextvars
 import functools
 import logging
-import marshal
 import math
 import threading
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any
 
-from Pyro5 import client, config, core, errors, protocol
+from Pyro5 import config, core, errors, protocol
 from Pyro5.callcontext import current_context
 
 from .._client._call import BLOCKS_OTHER_CALLS
@@ -23,6 +22,7 @@ from .._contract import Contract, contract_of
 from .._interceptor import Interceptor, Invocation, arguments, run_intercepted
 from .._tally import class_name
 from ._abandonment import Watch
+from ._blob import read_blob_call
 from ._caller import ONEWAY_CALLER, Caller
 from ._capacity import Capacity, Overloaded, Pushback
 from ._connection import Connection, reply_to
@@ -162,8 +162,8 @@ class Dispatcher:
         CURRENT.set(call)
         try:
             if flags & protocol.FLAGS_KEEPSERIALIZED:
-                info, target, method = marshal.loads(request.annotations[_annotations.BLOB])
-                args, kwargs = (client.SerializedBlob(info, request, is_blob=True),), dict[str, Any]()
+                target, method, blob = read_blob_call(request)
+                args, kwargs = (blob,), dict[str, Any]()
             else:
                 # The next line is part of the protocol: to Go, a traceback that ends in it means the call did not run.
                 # See core/internal/traceback/stock.go.

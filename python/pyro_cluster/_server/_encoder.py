@@ -128,7 +128,7 @@ def _join_lists(serializer: Serializer, lists: Sequence[bytes]) -> bytes:
         header: bytes = msgpack.Packer().pack_array_header(len(lists))
         return header + b"".join(each[1:] for each in lists)
     if serializer.serializer_id == MARSHAL:  # Its references count from the start of the payload.
-        return marshal.dumps([marshal.loads(each)[0] for each in lists])
+        return marshal.dumps([marshal.loads(each)[0] for each in lists])  # Safe, since this process wrote them.
     return bytes(serializer.dumps([serializer.loads(each)[0] for each in lists]))
 
 
