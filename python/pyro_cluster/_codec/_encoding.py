@@ -163,6 +163,7 @@ class ServerCodec:
         "_reply_packed",
         "is_typed",
         "notes",
+        "proxy_refusal",
         "serializer",
     )
 
@@ -175,6 +176,8 @@ class ServerCodec:
         self._fingerprints = annotations.pop(_annotations.FINGERPRINTS, None)
         self.notes = Notes(take_annotations(annotations)) if annotations else None
         """What a request for a typed class has said beside its plain data."""
+        self.proxy_refusal: Exception | None = None
+        """If set, this is raised for a request that contains a stock proxy."""
 
     @classmethod
     def for_packed_call(cls, serializer: Serializer, typed: bool) -> ServerCodec:
@@ -198,6 +201,8 @@ class ServerCodec:
             self.notes = self.notes or Notes()
             call = _values.load_plain(kind, payload, self._offsets or b"", self.notes)
             return (call["object"], call["method"], call["params"], call["kwargs"]) if kind == JSON else call
+        if self.proxy_refusal and _values.has_stock_proxy(serializer, payload):
+            raise self.proxy_refusal
         if kind == MSGPACK:
             return _msgpack.parse(payload, self._offsets or b"", classes=True)
         if kind in (SERPENT, MARSHAL):

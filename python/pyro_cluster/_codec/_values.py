@@ -7,6 +7,7 @@ from typing import Any
 
 from Pyro5 import config, errors
 
+from .._state._storing._graph import reachable
 from . import _losses, _marshal, _msgpack, _packed, _serpent
 from ._notes import Noted, Notes
 from ._subclasses import writer_for
@@ -14,10 +15,12 @@ from ._subclasses import writer_for
 Serializer = Any  # Pyro5 has no type annotations
 
 SERPENT, MARSHAL, JSON, MSGPACK = 1, 2, 3, 4
+_PYROS_OWN = (SERPENT, MARSHAL, JSON, MSGPACK)
 
 UNREADABLE_RESULT = "the call ran, but its result cannot be read"
 
 _UNKNOWN_CLASS = ("unsupported serialized class: ", "refused to deserialize types with double underscores")
+_STOCK_PROXY = ("Pyro5.client.Proxy", b"Pyro5.client.Proxy")
 
 
 def dump(serializer: Serializer, value: object) -> bytes:
@@ -59,6 +62,23 @@ def loads(serializer: Serializer, payload: bytes) -> Any:
     if serializer.serializer_id == MARSHAL:
         return serializer.recreate_classes(_marshal.parse(payload))
     return serializer.loads(payload)
+
+
+def loads_without_classes(serializer: Serializer, payload: bytes) -> Any:
+    """Return the plain data in a payload. Only a custom serializer may still build objects."""
+    if serializer.serializer_id in _PYROS_OWN:
+        return parse(serializer.serializer_id, payload)
+    return serializer.loads(payload)
+
+
+def has_stock_proxy(serializer: Serializer, payload: bytes) -> bool:
+    """Report whether Pyro5 would build a Proxy from a payload.
+
+    Almost any use of such a proxy, even iterating it, connects to the address in the payload. Pyro5 then gives the
+    reply to ``marshal.loads``.
+    """
+    parts = reachable(loads_without_classes(serializer, payload)).values()
+    return any(type(part) is dict and part.get("__class__") in _STOCK_PROXY for part in parts)
 
 
 def load_plain(serializer_id: int, payload: bytes, offsets: bytes = b"", notes: Notes | None = None) -> Any:

@@ -156,6 +156,7 @@ class Dispatcher:
     ) -> tuple[str, bytes]:
         flags = request.flags
         serializer = ServerCodec(serializer_of(request), request.annotations, connection.packs, self.is_typed)
+        serializer.proxy_refusal = self._refusal_for_stranger(connection, call)
         oneway, batch = flags & protocol.FLAGS_ONEWAY, flags & protocol.FLAGS_BATCH
         encoder = self.encoder(serializer, connection)
         call._encoder = None if oneway else encoder
@@ -187,6 +188,15 @@ class Dispatcher:
             return OK, self.reply(connection, request, context, encoder, call._member or method, result)
         except Exception as error:  # noqa: BLE001 - the caller gets it
             return self.reply_to_error(request, encoder, call, error)
+
+    def _refusal_for_stranger(self, connection: Connection, call: CallInfo) -> Exception | None:
+        """Return an error if the caller may use no member of the object. It may still call those of Pyro.Daemon."""
+        if connection.credentials is not None:
+            return None
+        error: Exception | None = self.guard.denial_of_all(call._identity) if self.guard else None
+        if error is None and self._is_replicated:
+            error = errors.SecurityError(f"only nodes may call this server: call {self.name!r} by its name")
+        return error
 
     def encoder(self, codec: ServerCodec, connection: Connection) -> Encoder:
         return Encoder(codec, connection, bool(self._interceptors))

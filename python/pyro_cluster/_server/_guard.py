@@ -102,6 +102,15 @@ class Guard:
             who = caller.name or "a caller without a name"
             raise PermissionError(f"{who} may not call:{self._name}.{member} ({reason})")
 
+    def denial_of_all(self, caller: Identity) -> PermissionError | None:
+        """Return an error if the caller may use no member at all."""
+        reasons = self._policy.denials(caller).values()
+        if not all(reasons):
+            return None
+        who = caller.name or "a caller without a name"
+        reason = next(iter(reasons), "it has no methods")
+        return PermissionError(f"{who} may not call:{self._name} ({reason})")
+
     def authenticate(self, connection: Connection, target: str, annotation: bytes) -> Identity:
         """Identify a new client. A client without credentials may connect, as health checks do.
 

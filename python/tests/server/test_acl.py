@@ -179,6 +179,34 @@ def test_strangers_and_bad_tokens(group):
             shop.who()
 
 
+@pytest.mark.parametrize("replicated", [False, True], ids=["group", "replicated"])
+def test_a_stranger_cannot_make_the_server_use_a_stock_proxy(nodes, replicated, monkeypatch):
+    """That proxy would connect to an address of the stranger's choice, and give the reply to ``marshal.loads``."""
+    built = []
+    monkeypatch.setattr(Pyro5.api.Proxy, "__setstate__", lambda _proxy, state: built.append(state))
+    refusal = Pyro5.errors.SecurityError if replicated else PermissionError
+    with serving(nodes, f"shop-stranger-{replicated}", replicated=replicated, acl=not replicated) as server:
+        for serializer in "serpent", "marshal", "json", "msgpack":
+            with stock(server.uri) as shop:
+                shop._pyroSerializer = serializer
+                shop._pyroInvoke("ping", (), {}, objectId="Pyro.Daemon")
+                with pytest.raises(refusal, match="may (not )?call"):
+                    shop.who(Pyro5.api.Proxy(server.uri))
+    assert not built
+
+
+def test_a_permitted_caller_may_send_a_stock_proxy(nodes):
+    class Registry:
+        def add(self, proxy):
+            return str(proxy._pyroUri)
+
+    with (
+        serving(nodes, "shop-proxies", Registry()) as server,
+        stock(server.uri, PCTK=server_token(JOE, server.uri)) as shop,
+    ):
+        assert shop.add(Pyro5.api.Proxy(server.uri)) == server.uri
+
+
 @pytest.mark.parametrize("unverifiable", [b"", b"v1 absent-node Rjoe token"])
 def test_a_resumption_key_is_no_token_while_the_nodes_answer(group, unverifiable):
     annotation = server_token(JOE, group.uri)

@@ -1,6 +1,7 @@
 """The bytes of a peer never reach marshal.loads, which is not safe for damaged data. All messages here are valid."""
 
 import marshal
+import socket
 import traceback
 import uuid
 from concurrent.futures import ThreadPoolExecutor
@@ -9,6 +10,7 @@ import Pyro5.api
 import pyro_cluster as pc
 import pytest
 from lone_server import lone_server
+from Pyro5 import protocol, serializers, socketutil
 from replicas import serve
 
 MARK = "from a peer"
@@ -102,3 +104,17 @@ def test_event(cluster, name):
     with cluster.subscribe(name) as events:
         cluster.publish(name, VALUE)
         assert events.get(60).data == VALUE
+
+
+@pytest.mark.parametrize("serializer", serializers.serializers.values(), ids=serializers.serializers)
+def test_handshake_cannot_make_the_server_use_a_stock_proxy(serializer, monkeypatch):
+    """A stock proxy would read the reply of its own server with ``marshal.loads``."""
+    calls = []
+    monkeypatch.setattr(Pyro5.api.Proxy, "__getitem__", lambda _proxy, key: calls.append(key))
+    with lone_server(Notes()) as server:
+        uri = Pyro5.api.URI(server.uri)
+        hello = serializer.dumps(Pyro5.api.Proxy(uri))
+        with socketutil.SocketConnection(socket.create_connection((uri.host, uri.port), timeout=60)) as connection:
+            connection.send(protocol.SendingMessage(protocol.MSG_CONNECT, 0, 0, serializer.serializer_id, hello).data)
+            assert protocol.recv_stub(connection).type == protocol.MSG_CONNECTFAIL
+    assert not calls
