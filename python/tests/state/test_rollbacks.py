@@ -1,5 +1,7 @@
 """Going back to an earlier version of a class, or dropping a part of one, while records of the other version remain."""
 
+import re
+
 import pytest
 from deployments import Deployment
 from pyro_cluster._state._upgrading import _table_check
@@ -179,6 +181,24 @@ def test_other_classes_of_keys_are_not_merged_either(mapping, head):
     state = Deployment(head + CURRENCY, mapping).write(WALLETS + BALANCES)
     with pytest.raises(ValueError, match=MERGES):
         Deployment(head, mapping, state)
+
+
+@pytest.mark.parametrize(
+    ("head", "ending"),
+    [
+        (WALLET, "vars(self).update(state)"),
+        ("class Wallet(pydantic.BaseModel, frozen=True):\n    owner: str\n", "super().__setstate__(state)"),
+    ],
+    ids=["dataclass", "pydantic"],
+)
+def test_advice_for_merged_keys_works_as_written(mapping, head, ending):
+    state = Deployment(head + CURRENCY, mapping).write(WALLETS + "{euros, dollars}")
+    with pytest.raises(ValueError, match=MERGES) as refusal:
+        Deployment(head, mapping, state)
+
+    advice = re.search(r"or call (.*) in Wallet.__setstate__", str(refusal.value))[1]
+    advised = f"{head}    def __setstate__(self, state):\n        {advice}\n        {ending}\n"
+    assert Deployment(advised, mapping, state).read("len(shop.accounts[0])") == 1
 
 
 def test_keys_that_stay_apart_may_lose_a_field(mapping):

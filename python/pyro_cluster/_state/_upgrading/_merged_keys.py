@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 
 from .._storing._graph import reachable
 from .._storing._pickling import Loaded
-from ._classes import held_values
+from ._classes import examine, held_values
 from ._stored import stored_keys
 from ._upgrade import Change
 
@@ -24,10 +24,11 @@ class Merge(NamedTuple):
 
     def explain(self) -> str:
         name = self.cls.__qualname__
+        fields = 'state["__dict__"]' if examine(self.cls).kind == "pydantic" else "state"
         return (
             f"stored keys that differ in {name}.{self.field} become equal in this version, so a dict or set loses "
-            f"all but one of them: declare that field, or call state.pop({self.field!r}, None) in {name}.__setstate__ "
-            "if that loss is intended"
+            f"all but one of them: declare that field, or call {fields}.pop({self.field!r}, None) in "
+            f"{name}.__setstate__ if that loss is intended"
         )
 
 
