@@ -211,6 +211,17 @@ def test_keys_that_stay_apart_may_lose_a_field(mapping):
         Deployment(WALLET, mapping, state)
 
 
+def test_check_for_merged_keys_does_not_load_entries_again():
+    def loads_at_start(frozen):
+        head = f"loads = []\n@dataclass(frozen={frozen})\nclass Payment:\n    amount: int\n"
+        counts = "    def __new__(cls, *_):\n        loads.append(1)\n        return super().__new__(cls)\n"
+        fill = "for key in range(50): shop.accounts[key] = Payment(key)"
+        state = Deployment(head + CURRENCY + counts, "table").write(fill)
+        return Deployment(head + counts, "table", state).read("len(loads)")
+
+    assert loads_at_start(frozen=True) == loads_at_start(frozen=False) >= 50
+
+
 def test_owner_may_clear_a_cache_whose_keys_share_records_with_the_state(mapping):
     account = "@dataclass\nclass Account:\n    log: list\n    cache: dict\n"
     stored = WALLETS + "Account([euros, dollars], {(euros, 1): 5, (dollars, 1): 7})"

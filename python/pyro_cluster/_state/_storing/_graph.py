@@ -7,7 +7,7 @@ import functools
 import gc
 import logging
 import types
-from collections.abc import Container, Mapping
+from collections.abc import Container, Iterable, Mapping
 from typing import Any
 
 from ._table import Table
@@ -90,6 +90,10 @@ def walk(root: object, stops: Container[int], barriers: tuple[type, ...]) -> tup
 
 def is_scalar(obj: object) -> bool:
     return type(obj) in _SCALARS
+
+
+def are_scalars(objects: Iterable[object]) -> bool:
+    return _SCALARS.issuperset(map(type, objects))
 
 
 def is_mutable(obj: object) -> bool:

@@ -9,11 +9,13 @@ from collections import Counter
 from collections.abc import Iterable
 from typing import Any, NamedTuple
 
-from .._storing._graph import reachable
+from .._storing._graph import are_scalars, reachable
 from .._storing._pickling import Loaded
 from ._classes import examine, held_values
 from ._stored import stored_keys
 from ._upgrade import Change
+
+_CONTAINERS = (dict, set, frozenset)
 
 
 class Merge(NamedTuple):
@@ -38,6 +40,9 @@ def find_merges(changes: Iterable[Change], pickled: bytes, loaded: Loaded) -> li
     if not narrowed:
         return []
     parts = loaded.parts()
+    if not _may_have_records_as_keys(parts.values()):  # This spares most pickles a second reading.
+        return []
+
     survivors = []
     for position, key_positions in stored_keys(pickled).items():
         survivors += _merged_keys(parts[position], [parts[each] for each in key_positions])
@@ -50,9 +55,19 @@ def find_merges(changes: Iterable[Change], pickled: bytes, loaded: Loaded) -> li
     return sorted(merges, key=Merge.explain)
 
 
+def _may_have_records_as_keys(parts: Iterable[Any]) -> bool:
+    for part in parts:
+        if type(part) in _CONTAINERS:
+            if not are_scalars(part):
+                return True
+        elif isinstance(part, _CONTAINERS):  # Iterating a subclass could run the application's code.
+            return True
+    return False
+
+
 def _merged_keys(container: Any, keys: list[Any]) -> list[Any]:
     """Return the container's own keys that stand for several stored ones. A ``__setstate__`` may have pruned others."""
-    if not isinstance(container, dict | set | frozenset):
+    if not isinstance(container, _CONTAINERS):
         return []
     try:
         repeated = {key for key, count in Counter(keys).items() if count > 1}

@@ -9,14 +9,14 @@ from pickle import UnpicklingError
 from typing import Any, cast
 
 from .._storing._codec import describe_failed_load
-from .._storing._pickling import Name, Pickle, describe
+from .._storing._pickling import Loaded, Name, Pickle, describe
 from .._storing._table_entries import EntryCodec
 from .._storing._table_schemas import PREFIX_BYTES, SCHEMAS
 from .._storing._table_store import Store
 from ._application import Application
 from ._classes import held_values
 from ._comparison import declared_difference
-from ._merged_keys import find_merges
+from ._merged_keys import Merge, find_merges
 from ._stored import stored_records, stored_tables
 from ._table_examples import Examples
 from ._table_reader import EntryCopier, EntryReader, is_constant, varying_default
@@ -121,8 +121,7 @@ class EntryCheck:
         self._arrived, self._unchecked = set(), {}
 
     def _check_entry(self, stored: bytes, schema: Schema) -> None:
-        value = self._reader.decode(stored, checking=True)
-        self._check_keys(stored, schema)
+        value = self._decode_and_check_keys(stored, schema)
         try:
             saved = self._entries.pickle(value)
         except Exception as error:  # noqa: BLE001 - __getstate__ may raise anything
@@ -144,18 +143,23 @@ class EntryCheck:
             self._check_stable(stored, schema, value, upgraded)
         self._examples.offer(stored, upgraded)
 
-    def _check_keys(self, stored: bytes, schema: Schema) -> None:
-        """Refuse a version that would merge keys within an entry."""
-        changes = schema.upgrade.changes.values()
-        if not any(change.may_merge_keys for change in changes):
-            return
-        prefix, pickled = stored[:PREFIX_BYTES], stored[PREFIX_BYTES:]
-        for merge in find_merges(changes, pickled, schema.unpickle(pickled)):
+    def _decode_and_check_keys(self, stored: bytes, schema: Schema) -> object:
+        """Load an entry, and refuse a version that would merge keys within it."""
+        merges: list[Merge] = []
+
+        def unpickle_and_search(pickled: bytes) -> Loaded:
+            loaded = schema.unpickle(pickled)
+            merges.extend(find_merges(schema.upgrade.changes.values(), pickled, loaded))
+            return loaded
+
+        value = self._reader.decode(stored, checking=True, unpickle=unpickle_and_search)
+        for merge in merges:
             # Releases up to 0.8 serve such entries, and an upgrade of this package alone must not stop the program.
-            if self._is_merged_already(prefix, merge.cls):
+            if self._is_merged_already(stored[:PREFIX_BYTES], merge.cls):
                 self._refusals.warn(merge.explain())
             else:
                 self._refusals.refuse(merge.cls, UnpicklingError(merge.explain()))
+        return value
 
     def _is_merged_already(self, prefix: bytes, cls: type) -> bool:
         """Report whether the previous version has served the entries of a schema with no more fields of a class."""

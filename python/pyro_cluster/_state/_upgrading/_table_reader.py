@@ -29,8 +29,11 @@ class EntryReader:
         self._application, self._entries, self._store = application, entries, store
         self.schemas = Schemas(application, entries.schemas)
 
-    def decode(self, stored: bytes, checking: bool = False) -> Any:
-        """Load an entry. With ``checking``, refuse a default that would differ at the next load."""
+    def decode(self, stored: bytes, checking: bool = False, unpickle: Callable[[bytes], Loaded] | None = None) -> Any:
+        """Load an entry. With ``checking``, refuse a default that would differ at the next load.
+
+        If a class of the entry has changed, ``unpickle`` takes the place of the schema's own.
+        """
         schema = self.schemas.of(stored)
         prefix, pickled = stored[:PREFIX_BYTES], stored[PREFIX_BYTES:]
         if not schema.upgrade.changes:
@@ -44,7 +47,7 @@ class EntryReader:
                 self._application.refusals.refuse(schema.classes[name].cls, varying_default(name, field))
             return default()
 
-        value = schema.upgrade.load(pickled, schema.unpickle, None, choose)
+        value = schema.upgrade.load(pickled, unpickle or schema.unpickle, None, choose)
         self._application.undeclared |= schema.upgrade.undeclared
         return value
 
