@@ -58,6 +58,20 @@ def test_renamed_field_with_a_default_can_be_rolled_back(mapping, kind):
     assert server.read("[each.value for each in shop.accounts.values()]") == [5, 6]
 
 
+def test_second_rename_of_a_list_field_works_once_the_entries_are_rewritten():
+    def version(new, *old):
+        return renamed("dataclass", new, *old).replace("int = 0", "list = field(default_factory=list)")
+
+    state = Deployment(version("tags"), "table").write("shop.accounts[0] = Account(['red'])")
+    state = deploy("table", state, version("labels", "tags"))
+    third = version("topics", "tags", "labels")
+    with pytest.raises(ValueError, match="Account.labels only as a default.*touch all entries"):
+        Deployment(third, "table", state)
+
+    state = Deployment(version("labels", "tags"), "table", state).write(TOUCH)
+    assert Deployment(third, "table", state).read("shop.accounts[0].topics") == ["red"]
+
+
 def test_way_back_from_a_replaced_field_warns_of_its_default():
     def version(field, migration):
         hook = f"    def __setstate__(self, state):\n        {migration}\n        vars(self).update(state)\n"
