@@ -66,7 +66,7 @@ cross: venv ## check that the program and the tests compile for macOS and Window
 .PHONY: test-windows
 test-windows: build venv ## the README, the core of the Python package, Go's sockets and calls with Linux under Wine
 	scripts/wine-setup.sh
-	scripts/wine.sh $(PYTEST) -o faulthandler_timeout=0 python/tests/windows
+	scripts/wine.sh $(PYTEST) --stacks-after=0 python/tests/windows
 
 .PHONY: test-macos first-day-on-macos
 test-macos: venv ## the demo, the README and the tutorial with a Mac's one address, 256 open files and Go code, Linux with iproute2 and lsof
@@ -74,7 +74,7 @@ test-macos: venv ## the demo, the README and the tutorial with a Mac's one addre
 	scripts/in-memory.sh $(PCLUSTER_PYTHON) scripts/like_macos.py make first-day-on-macos
 first-day-on-macos: demo
 	$(GO) test $(TESTFLAGS) ./internal/spawn ./internal/sys/proctree
-	$(PYTEST) -o faulthandler_timeout=0 python/tests/guides/first_day_on_macos.py
+	$(PYTEST) --stacks-after=0 python/tests/guides/first_day_on_macos.py
 
 # These tests move gigabytes, fill limits of the state machine or simulate many runs, which takes the race detector minutes.
 LARGE_TESTS = ^Test(OverloadSparesRegistry|HistoryIsBounded|SessionsBounded|EventIDsAreBounded|CalibrateOutage|CalibrateHarmlessChanges|Calibrate(Recovery|Compare).*|Calibrate.*Mixes.*|RecoveryAmidSlowCalls|SearchWithFaultsStaysBelowCapacity)$$
@@ -118,7 +118,7 @@ security-service:
 	$(GO) build -o bin/security-service ./internal/e2e/security
 test-security: build venv security-service ## each procedure of docs/security.md while every kind of program runs, Linux with iproute2 (SECURITY='-k both')
 	scripts/in-memory.sh $(NAMESPACE) --net $(WITH_ADDRESSES) \
-	  $(PYTEST) -n 3 -o faulthandler_timeout=0 python/tests/security $(SECURITY)
+	  $(PYTEST) -n 3 --stacks-after=0 python/tests/security $(SECURITY)
 
 .PHONY: test-stalls
 test-stalls: venv ## each kind of call and connection while a live server falls behind, three minutes (SEED=1 STALLS='-run /stock -v')

@@ -46,7 +46,9 @@ def main():
         print(f"Left out of the tests of {release}: {len(private)} use private names,", end=" ")
         print(f"and {len(corrected)} expect a wrong result.", flush=True)
         deselected = [f"--deselect={test}" for test in corrected]
-        return subprocess.call([sys.executable, "-m", "pytest", "-q", "-rfEs", *deselected, *sys.argv[1:]], cwd=tree)
+        # Releases up to 0.9 set faulthandler_timeout, which can crash a busy test.
+        options = ["-q", "-rfEs", "-o", "faulthandler_timeout=0"]
+        return subprocess.call([sys.executable, "-m", "pytest", *options, *deselected, *sys.argv[1:]], cwd=tree)
 
 
 if __name__ == "__main__":
