@@ -4,11 +4,15 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/tier"
 )
@@ -54,6 +58,37 @@ func TestPipeOutlastsALongOutage(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
 	checkPipesInOutage(t, 33*time.Second)
+}
+
+func TestPipeDoesNotTakeADoubtForTheEndOfAnOutage(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	node, err := core.NewDaemon(ln, core.DaemonOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer node.Close()
+	crash := func(ctx context.Context, _ []any) (any, error) {
+		go node.Close()
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+	params := []expose.Param{{Name: "publisher"}, {Name: "first"}, {Name: "events"}}
+	methods := []expose.Method{{Name: "publish_events", Params: params, Func: crash}}
+	if _, err := node.Register(events.ObjectID, &expose.Servant{Class: "Broker", Methods: methods}, expose.Options{}); err != nil {
+		t.Fatal(err)
+	}
+	go node.Serve(t.Context())
+
+	r := cliInput(t, "first\n", "events", "pub", "orders", "-", "--ns", ln.Addr().String())
+	wantFailure(t, r, "line 1 may not be published")
+	if strings.Contains(r.stderr, "reachable again") {
+		t.Errorf("stderr %q says that the dead node is back", r.stderr)
+	}
 }
 
 // checkPipesInOutage stops the only node until each kind of pipe has warned, and then for the extra time.

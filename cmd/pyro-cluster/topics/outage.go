@@ -22,9 +22,11 @@ func (p *pipe) reportingOutages(ctx context.Context, c *events.Client, publish f
 	watching, stopWatching := context.WithCancel(ctx)
 	endsInOutage := make(chan bool)
 	go func() { endsInOutage <- p.watchNodes(watching, c) }()
+	earlierDoubts := p.doubts
 	err := publish()
 	stopWatching()
-	if <-endsInOutage && err == nil {
+	isConfirmed := err == nil && p.doubts == earlierDoubts
+	if <-endsInOutage && isConfirmed {
 		p.warn(outageEnded)
 	}
 	return err

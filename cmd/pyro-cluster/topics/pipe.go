@@ -51,7 +51,7 @@ type pipe struct {
 	*publication
 	timeout     time.Duration // limit for each wait for the nodes; zero or less means none
 	unconfirmed span          // the lines that are being published
-	hasDoubts   bool          // the outcome of some lines is unknown
+	doubts      int           // the number of batches whose outcome is unknown
 
 	mu       sync.Mutex // guards warnings
 	warnings io.Writer
@@ -66,7 +66,7 @@ func (f *publication) standardInput(cmd *cobra.Command) error {
 	switch {
 	case p.unconfirmed != span{}:
 		return fmt.Errorf("%v may not be published, and later lines are not: %w", p.unconfirmed, err)
-	case err == nil && p.hasDoubts:
+	case err == nil && p.doubts > 0:
 		return errors.New("some lines may not be published, see above")
 	}
 	return err
@@ -165,7 +165,7 @@ func (p *pipe) flush(ctx context.Context, c *events.Client) error {
 	mayArrive := core.OutcomeOf(err) == core.CallUnknown && ctx.Err() == nil
 	if mayArrive {
 		p.warn(fmt.Sprintf("%v may not be published: %s", p.unconfirmed, p.reason(err)))
-		p.hasDoubts = true
+		p.doubts++
 	} else if err != nil {
 		return err
 	}
