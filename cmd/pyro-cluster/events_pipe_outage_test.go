@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -58,6 +59,37 @@ func TestPipeOutlastsALongOutage(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
 	checkPipesInOutage(t, 33*time.Second)
+}
+
+// A client gives up at once only if all nodes refuse it, so a node that is down must not keep it waiting for ever.
+func TestPipeEndsIfTheReachableNodesRefuseIt(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	secretFile := filepath.Join(t.TempDir(), "secret")
+	writeFile(t, secretFile, strings.Repeat("s", 16))
+	node := start(t, oneNode(t.TempDir(), "--secret-file", secretFile)...)
+	uri := uriOf(t, node.line("URI = "))
+	node.line("ready")
+	refusing := join(uri.Host, uri.Port)
+	down := join("127.0.0.1", testport.Reserve(t, 0))
+
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second+deadline)
+	defer cancel()
+	pipes := map[string]*runningPipe{
+		"plain": runPipe(ctx, "events", "pub", "orders", "-", "--ns", refusing+","+down),
+		"key":   runPipe(ctx, "events", "pub", "orders", "-", "--ns", down+","+refusing, "--key", "k"),
+	}
+	for _, pipe := range pipes {
+		fmt.Fprintln(pipe.in, "first")
+	}
+	for name, pipe := range pipes {
+		code := <-pipe.code
+		text := pipe.warnings()
+		namesCause := strings.Contains(text, "line 1 may not be published") && strings.Contains(text, "--secret-file")
+		if code != exitRefused || !namesCause || strings.Contains(text, "no node is reachable") {
+			t.Errorf("%s: exit %d, stderr %q, want a refusal that names the line and the secret", name, code, text)
+		}
+	}
 }
 
 func TestPipeDoesNotTakeADoubtForTheEndOfAnOutage(t *testing.T) {

@@ -101,7 +101,8 @@ func newEvents(g *globals) *cobra.Command {
 	cmd := newGroup("events", "Publish and subscribe to events; inspect jobs and dead letters", topics.Help, topics.Commands(topics.Program{
 		Connect: g.withEvents, Context: g.context, TypedTimeout: g.typedTimeout, Print: g.print, Row: row, IsJSON: g.isJSON,
 		Value: jsonValue, JSON: introspect.JSON, Text: printableText, Usage: usageError, Exactly: exactly, Choice: choice,
-		WithoutOutput: func(cmd *cobra.Command) *cobra.Command { return without(cmd, "output") },
+		WithoutOutput:      func(cmd *cobra.Command) *cobra.Command { return without(cmd, "output") },
+		IsHandshakeFailure: isHandshakeFailure,
 	})...)
 	cmd.SuggestFor = []string{"jobs", "queue", "topics"}
 	return cmd

@@ -15,52 +15,91 @@ const (
 	// outageCheckPause is how long a batch may take before the pipe checks the nodes, and the pause between checks.
 	outageCheckPause   = time.Second
 	outageCheckTimeout = 3 * time.Second
+	// refusalTimeout is how long the pipe waits while some nodes refuse its handshake and the others are
+	// down.  Those may accept it when they return, for example during a change of secrets.
+	refusalTimeout = 30 * time.Second
 )
 
-// reportingOutages runs publish.  The client retries silently, so this warns if no node is reachable meanwhile.
-func (p *pipe) reportingOutages(ctx context.Context, c *events.Client, publish func() error) error {
-	watching, stopWatching := context.WithCancel(ctx)
-	endsInOutage := make(chan bool)
-	go func() { endsInOutage <- p.watchNodes(watching, c) }()
+const outageEnded = "the nodes are reachable again"
+
+// outage is the result of checking the nodes.  The zero value means that one of them has answered.
+type outage struct {
+	cause     error
+	isRefusal bool // a node is up, but disagrees with the client on TLS or credentials
+}
+
+// reportingOutages runs publish.  The client retries silently, so this warns if no node is reachable
+// meanwhile.  It ends publish if the nodes that are reachable keep refusing the client.
+func (p *pipe) reportingOutages(ctx context.Context, c *events.Client, publish func(ctx context.Context) error) error {
+	batchCtx, endBatch := context.WithCancel(ctx)
+	var last outage
+	var hasGivenUp bool
+	watcherDone := make(chan struct{})
+	go func() {
+		defer close(watcherDone)
+		last, hasGivenUp = p.watchNodes(batchCtx, c)
+		endBatch()
+	}()
+
 	earlierDoubts := p.doubts
-	err := publish()
-	stopWatching()
+	err := publish(batchCtx)
+	endBatch()
+	<-watcherDone
+
+	if err != nil && hasGivenUp {
+		return last.cause
+	}
 	isConfirmed := err == nil && p.doubts == earlierDoubts
-	if <-endsInOutage && isConfirmed {
+	if isConfirmed && last.cause != nil {
 		p.warn(outageEnded)
 	}
 	return err
 }
 
-const outageEnded = "the nodes are reachable again"
-
-// watchNodes reports each change of the nodes' reachability until ctx ends, and returns the last state.
-func (p *pipe) watchNodes(ctx context.Context, c *events.Client) (isOutage bool) {
+// watchNodes reports each change of the nodes' reachability, and returns the last state.  It runs until
+// ctx ends, or until it gives up because of refusals.
+func (p *pipe) watchNodes(ctx context.Context, c *events.Client) (last outage, hasGivenUp bool) {
+	var firstRefusal time.Time // since a node has last answered
 	for deadline.Sleep(ctx, outageCheckPause) {
-		cause := outageCause(ctx, c)
-		switch {
-		case ctx.Err() != nil:
-			return isOutage
-		case cause != nil && !isOutage:
-			p.warn("no node is reachable, so the input waits: " + p.reason(cause))
-		case cause == nil && isOutage:
-			p.warn(outageEnded)
+		now := p.checkNodes(ctx, c)
+		if ctx.Err() != nil {
+			break
 		}
-		isOutage = cause != nil
+		switch {
+		case now.cause == nil:
+			firstRefusal = time.Time{}
+			if last.cause != nil {
+				p.warn(outageEnded)
+			}
+		case now.isRefusal && firstRefusal.IsZero():
+			firstRefusal = time.Now()
+			p.warn("no node accepts the connection, so the input waits: " + p.reason(now.cause))
+		case now.isRefusal && time.Since(firstRefusal) >= refusalTimeout:
+			return now, true
+		case last.cause == nil:
+			p.warn("no node is reachable, so the input waits: " + p.reason(now.cause))
+		}
+		last = now
 	}
-	return isOutage
+	return last, false
 }
 
-// outageCause returns why no node is reachable, or nil if any node answers, even with an exception.
-func outageCause(ctx context.Context, c *events.Client) error {
+// checkNodes makes one call.  Any reply to it, even an exception, shows that there is no outage.
+func (p *pipe) checkNodes(ctx context.Context, c *events.Client) outage {
 	ctx, cancel := context.WithTimeout(ctx, outageCheckTimeout)
 	defer cancel()
 	_, err := c.Topics(ctx)
+	failed, ok := errors.AsType[*failover.CallError](err)
+	if !ok {
+		return outage{}
+	}
+	for _, try := range failed.Tries {
+		if p.IsHandshakeFailure(try.Err) {
+			return outage{cause: try.Err, isRefusal: true}
+		}
+	}
 	if cause, ok := errors.AsType[*core.TransportError](err); ok {
-		return cause
+		return outage{cause: cause}
 	}
-	if failed, ok := errors.AsType[*failover.CallError](err); ok {
-		return failed.Err
-	}
-	return nil
+	return outage{cause: failed.Err}
 }

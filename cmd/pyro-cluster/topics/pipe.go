@@ -79,7 +79,7 @@ func (p *pipe) run(ctx context.Context, c *events.Client, in io.Reader) error {
 		if !ok {
 			break
 		}
-		publish := func() error { return p.publishBatch(ctx, c, first, lines) }
+		publish := func(ctx context.Context) error { return p.publishBatch(ctx, c, first, lines) }
 		if err := p.reportingOutages(ctx, c, publish); err != nil {
 			return err
 		}

@@ -34,7 +34,7 @@ A message that is JSON is sent as that value (5, true, null, [1,2], {"a":1}, "5"
 
 With - the command outlasts an outage.  While no node is reachable, it warns, stops reading, and keeps the lines in order.  If it cannot tell whether a line has arrived, it does not send that line again: it names the line, continues, and fails at the end of the input.
 
-The command stops at a line that the nodes refuse, for example because the ACL denies the topic.  A --timeout on the command line also stops it when a publication takes that long, but does not limit the whole input.
+The command stops at a line that the nodes refuse, for example because the ACL denies the topic.  If some nodes refuse the secret or the certificate and the others are down, it stops after 30 s.  A --timeout on the command line also stops it when a publication takes that long, but does not limit the whole input.
 
 With --id a durable topic takes the event once, however often the command is repeated.  With --delay the consumer groups of a durable topic get it that much later.`,
 		Example: `  pyro-cluster events pub news "hello, world"

@@ -26,6 +26,8 @@ type Program struct {
 	// TypedTimeout returns the --timeout of the command line, or zero.  That of a variable or a context
 	// does not count, since it is meant for commands that end by themselves.
 	TypedTimeout func(cmd *cobra.Command) time.Duration
+	// IsHandshakeFailure reports whether a node has answered, but disagrees on TLS or credentials.
+	IsHandshakeFailure func(err error) bool
 	// Print writes value as JSON, or calls table for the human-readable form, with tabs between cells.
 	Print func(w io.Writer, value any, table func(w io.Writer)) error
 	// Row writes a line of such a table.
