@@ -20,7 +20,7 @@ _PYROS_OWN = (SERPENT, MARSHAL, JSON, MSGPACK)
 UNREADABLE_RESULT = "the call ran, but its result cannot be read"
 
 _UNKNOWN_CLASS = ("unsupported serialized class: ", "refused to deserialize types with double underscores")
-_STOCK_PROXY = ("Pyro5.client.Proxy", b"Pyro5.client.Proxy")
+_STOCK_PROXY = "Pyro5.client.Proxy"
 
 
 def dump(serializer: Serializer, value: object) -> bytes:
@@ -72,13 +72,17 @@ def loads_without_classes(serializer: Serializer, payload: bytes) -> Any:
 
 
 def has_stock_proxy(serializer: Serializer, payload: bytes) -> bool:
-    """Report whether Pyro5 would build a Proxy from a payload.
+    """Report whether Pyro5 may build a Proxy from a payload.
 
     Almost any use of such a proxy, even iterating it, connects to the address in the payload. Pyro5 then gives the
     reply to ``marshal.loads``.
     """
+    if serializer.serializer_id == MSGPACK:
+        # msgpack builds classes while it reads, also in a value that a repeated key replaces. It escapes no text.
+        return _STOCK_PROXY.encode() in bytes(payload)
+    names = _STOCK_PROXY, _STOCK_PROXY.encode()
     parts = reachable(loads_without_classes(serializer, payload)).values()
-    return any(type(part) is dict and part.get("__class__") in _STOCK_PROXY for part in parts)
+    return any(type(part) is dict and part.get("__class__") in names for part in parts)
 
 
 def load_plain(serializer_id: int, payload: bytes, offsets: bytes = b"", notes: Notes | None = None) -> Any:

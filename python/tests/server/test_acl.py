@@ -192,6 +192,15 @@ def test_a_stranger_cannot_make_the_server_use_a_stock_proxy(nodes, replicated, 
                 shop._pyroInvoke("ping", (), {}, objectId="Pyro.Daemon")
                 with pytest.raises(refusal, match="may (not )?call"):
                     shop.who(Pyro5.api.Proxy(server.uri))
+
+        class WithRepeatedKey(dict):
+            def items(self):
+                return [("key", Pyro5.api.Proxy(server.uri)), ("key", None)]
+
+        # msgpack builds each value as it reads, also one that a later value replaces.
+        with stock(server.uri) as shop, pytest.raises(refusal, match="may (not )?call"):
+            shop._pyroSerializer = "msgpack"
+            shop.who(WithRepeatedKey(first=1, second=2))
     assert not built
 
 
