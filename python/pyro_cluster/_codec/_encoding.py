@@ -197,12 +197,12 @@ class ServerCodec:
                 return *open_envelope(bytes(payload)), tuple(args), kwargs
             self._reply_packed = payload[-len(_WANTS_PACKED) :] == _WANTS_PACKED
         serializer, kind = self.serializer, self.serializer.serializer_id
+        if self.proxy_refusal and _values.has_stock_proxy(serializer, payload):
+            raise self.proxy_refusal
         if self.is_typed:
             self.notes = self.notes or Notes()
             call = _values.load_plain(kind, payload, self._offsets or b"", self.notes)
             return (call["object"], call["method"], call["params"], call["kwargs"]) if kind == JSON else call
-        if self.proxy_refusal and _values.has_stock_proxy(serializer, payload):
-            raise self.proxy_refusal
         if kind == MSGPACK:
             return _msgpack.parse(payload, self._offsets or b"", classes=True)
         if kind in (SERPENT, MARSHAL):

@@ -33,9 +33,13 @@ _Filling = Generator[None, Any, Any]
 _UNFINISHED: Any = object()
 
 
-def parse(payload: bytes) -> Any:
-    """Return what ``marshal.loads`` would return for valid data, and raise ValueError for any other."""
-    reader = _Reader(payload)
+def parse(payload: bytes, strict: bool = False) -> Any:
+    """Return what ``marshal.loads`` would return for valid data, and raise ValueError for any other.
+
+    A reference to a string, to bytes or to a frozenset of scalars counts as one unit, since nothing copies those. But
+    an error message would repeat them. So ``strict``, which is for the messages of strangers, counts their full size.
+    """
+    reader = _Reader(payload, strict)
     try:
         return reader.read()
     except (IndexError, struct.error):
@@ -62,8 +66,9 @@ class _Node:
 class _Reader:
     """Reads one message. It keeps its own stack, so that deep data does not depend on Python's recursion limit."""
 
-    def __init__(self, payload: bytes) -> None:
+    def __init__(self, payload: bytes, strict: bool) -> None:
         self._data = memoryview(payload)
+        self._is_strict = strict
         self.position = 0
         self._referenced: list[_Node] = []
         self._open: list[_Node] = []  # the containers around the current value, the outermost first
@@ -160,7 +165,8 @@ class _Reader:
             self._grow(1)
         else:
             self._nest(target.height)
-            self._grow(target.size)
+            stays_shared = type(target.value) in (str, bytes, frozenset) and target.height <= 1
+            self._grow(1 if stays_shared and not self._is_strict else target.size)
         return target.value
 
     def _nest(self, height: int) -> None:

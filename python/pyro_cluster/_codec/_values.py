@@ -64,15 +64,17 @@ def loads(serializer: Serializer, payload: bytes) -> Any:
     return serializer.loads(payload)
 
 
-def loads_without_classes(serializer: Serializer, payload: bytes) -> Any:
+def loads_from_stranger(serializer: Serializer, payload: bytes) -> Any:
     """Return the plain data in a payload. Only a custom serializer may still build objects."""
+    if serializer.serializer_id == MARSHAL:
+        return _marshal.parse(payload, strict=True)
     if serializer.serializer_id in _PYROS_OWN:
         return parse(serializer.serializer_id, payload)
     return serializer.loads(payload)
 
 
 def has_stock_proxy(serializer: Serializer, payload: bytes) -> bool:
-    """Report whether Pyro5 may build a Proxy from a payload.
+    """Report whether Pyro5 may build a Proxy from a stranger's payload.
 
     Almost any use of such a proxy, even iterating it, connects to the address in the payload. Pyro5 then gives the
     reply to ``marshal.loads``.
@@ -81,7 +83,7 @@ def has_stock_proxy(serializer: Serializer, payload: bytes) -> bool:
         # msgpack builds classes while it reads, also in a value that a repeated key replaces. It escapes no text.
         return _STOCK_PROXY.encode() in bytes(payload)
     names = _STOCK_PROXY, _STOCK_PROXY.encode()
-    parts = reachable(loads_without_classes(serializer, payload)).values()
+    parts = reachable(loads_from_stranger(serializer, payload)).values()
     return any(type(part) is dict and part.get("__class__") in names for part in parts)
 
 

@@ -21,5 +21,5 @@ class SerializedBlob(client.SerializedBlob):  # type: ignore[misc]
 
 def read_blob_call(request: Any) -> tuple[str, str, SerializedBlob]:
     """Return the object, the method and the only argument of a request that carries a blob."""
-    info, target, method = _marshal.parse(request.annotations[_annotations.BLOB])
+    info, target, method = _marshal.parse(request.annotations[_annotations.BLOB], strict=True)
     return target, method, SerializedBlob(info, request, is_blob=True)

@@ -283,7 +283,7 @@ class Daemon:
         try:
             connection.read_body(request, self._max_handshake_bytes)
             serializer = serializer_of(request)
-            hello = _values.loads_without_classes(serializer, request.data)
+            hello = _values.loads_from_stranger(serializer, request.data)
             connection.credentials = self._validate(hello["handshake"])
             if not admitted:
                 if connection.credentials is None:  # the message begins like that of a full Pyro5 daemon

@@ -124,9 +124,22 @@ def test_expansion_of_references_is_limited():
     parse(marshal.dumps(doubled(1, 22)))
     with_cycle = [doubled(1, 15)]
     with_cycle.append(with_cycle)
-    for value in doubled(1, 25), doubled("x" * 10_000, 20), with_cycle:
+    nested_frozensets = doubled(frozenset([frozenset(range(100))]), 20)
+    for value in doubled(1, 25), nested_frozensets, with_cycle:
         with pytest.raises(ValueError, match="references expand"):
             parse(marshal.dumps(value))
+
+
+@pytest.mark.parametrize(
+    "shared", ["x" * 200_000, bytes(200_000), frozenset(range(2000))], ids=["str", "bytes", "frozenset"]
+)
+def test_shared_immutable_value_counts_in_full_only_if_strict(shared):
+    data = marshal.dumps([shared] * 12_000)
+    rows = parse(data)
+    assert rows[0] == shared
+    assert [id(row) for row in rows] == [id(rows[0])] * 12_000
+    with pytest.raises(ValueError, match="references expand"):
+        parse(data, strict=True)
 
 
 def test_tuple_within_itself_is_refused():

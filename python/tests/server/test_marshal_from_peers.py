@@ -68,6 +68,17 @@ def test_handshake_call_and_blob_of_a_stock_client():
         assert notes.echo(1) == 1
 
 
+def test_large_shared_value_is_accepted_in_a_call_but_not_in_a_handshake():
+    rows = [bytes(200_000)] * 12_000
+    with lone_server(Notes()) as server, Pyro5.api.Proxy(server.uri) as notes:
+        assert len(notes.echo(rows)) == len(rows)
+
+        notes._pyroRelease()
+        notes._pyroHandshake = [frozenset(range(6000))] * 6000
+        with pytest.raises(Pyro5.errors.CommunicationError, match="references expand"):
+            notes.echo(1)
+
+
 def test_typed_call(cluster):
     with lone_server(TypedNotes()) as server:
         assert cluster.proxy(server.uri, TypedNotes).echo(MARK) == MARK
