@@ -92,6 +92,77 @@ func TestPipeEndsIfTheReachableNodesRefuseIt(t *testing.T) {
 	}
 }
 
+// Open connections outlast the removal of their secret.  This pipe needs 45 s for one batch.
+func TestPipeThatMakesProgressIgnoresRefusals(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	dir := t.TempDir()
+	nodeSecret, pipeSecret := filepath.Join(dir, "node"), filepath.Join(dir, "pipe")
+	writeFile(t, nodeSecret, strings.Repeat("a", 16))
+	writeFile(t, pipeSecret, strings.Repeat("a", 16))
+	node := start(t, oneNode(t.TempDir(), "--secret-file", nodeSecret)...)
+	uri := uriOf(t, node.line("URI = "))
+	node.line("ready")
+	ns := join(uri.Host, uri.Port)
+	must(t, "events", "create", "orders", "--ns", ns, "--secret-file", nodeSecret)
+
+	slow := slowRelay(t, ns, 100*time.Millisecond)
+	pipe := runPipe(t.Context(), "events", "pub", "orders", "-", "--key", "k", "--ns", slow, "--secret-file", pipeSecret)
+	io.WriteString(pipe.in, strings.Repeat("1\n", 450))
+	pipe.in.Close()
+	hasBegun := func() string {
+		return fmt.Sprint(must(t, "events", "replay", "orders", "--ns", ns, "--secret-file", nodeSecret) != "")
+	}
+	eventually(t, "the first line", "true", hasBegun)
+	writeFile(t, nodeSecret, strings.Repeat("b", 16))
+
+	if code := <-pipe.code; code != exitOK {
+		t.Errorf("exit %d, stderr %q", code, pipe.warnings())
+	}
+}
+
+// slowRelay returns an address that leads to target, with a delay for each request.
+func slowRelay(t *testing.T, target string, delay time.Duration) string {
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { ln.Close() })
+	relay := func(client net.Conn) {
+		defer client.Close()
+		server, err := net.Dial("tcp", target)
+		if err != nil {
+			return
+		}
+		defer server.Close()
+		go func() {
+			defer client.Close()
+			io.Copy(client, server)
+		}()
+		io.Copy(slowWriter{server, delay}, client)
+	}
+	go func() {
+		for {
+			client, err := ln.Accept()
+			if err != nil {
+				return
+			}
+			go relay(client)
+		}
+	}()
+	return ln.Addr().String()
+}
+
+type slowWriter struct {
+	to    io.Writer
+	delay time.Duration
+}
+
+func (w slowWriter) Write(b []byte) (int, error) {
+	time.Sleep(w.delay)
+	return w.to.Write(b)
+}
+
 func TestPipeDoesNotTakeADoubtForTheEndOfAnOutage(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()

@@ -59,29 +59,47 @@ func (p *pipe) reportingOutages(ctx context.Context, c *events.Client, publish f
 // watchNodes reports each change of the nodes' reachability, and returns the last state.  It runs until
 // ctx ends, or until it gives up because of refusals.
 func (p *pipe) watchNodes(ctx context.Context, c *events.Client) (last outage, hasGivenUp bool) {
-	var firstRefusal time.Time // since a node has last answered
-	for deadline.Sleep(ctx, outageCheckPause) {
-		now := p.checkNodes(ctx, c)
+	var refusedFor time.Duration // since a node has last answered
+	for {
+		began := time.Now()
+		now := p.checkIfStalled(ctx, c)
 		if ctx.Err() != nil {
-			break
+			return last, false
 		}
+
 		switch {
-		case now.cause == nil:
-			firstRefusal = time.Time{}
-			if last.cause != nil {
-				p.warn(outageEnded)
-			}
-		case now.isRefusal && firstRefusal.IsZero():
-			firstRefusal = time.Now()
+		case now.cause == nil && last.cause != nil:
+			p.warn(outageEnded)
+		case now.isRefusal && refusedFor == 0:
 			p.warn("no node accepts the connection, so the input waits: " + p.reason(now.cause))
-		case now.isRefusal && time.Since(firstRefusal) >= refusalTimeout:
-			return now, true
-		case last.cause == nil:
+		case now.cause != nil && last.cause == nil:
 			p.warn("no node is reachable, so the input waits: " + p.reason(now.cause))
 		}
 		last = now
+
+		if now.cause == nil {
+			refusedFor = 0
+		} else if now.isRefusal {
+			refusedFor += time.Since(began)
+		}
+		if refusedFor >= refusalTimeout {
+			return last, true
+		}
 	}
-	return last, false
+}
+
+// checkIfStalled pauses, and then checks the nodes unless the pipe has made progress.  A check needs a
+// new connection, which the nodes may refuse while the pipe's own still works.
+func (p *pipe) checkIfStalled(ctx context.Context, c *events.Client) outage {
+	sentBefore := p.sent.Load()
+	if !deadline.Sleep(ctx, outageCheckPause) || p.sent.Load() != sentBefore {
+		return outage{}
+	}
+	result := p.checkNodes(ctx, c)
+	if p.sent.Load() != sentBefore {
+		return outage{}
+	}
+	return result
 }
 
 // checkNodes makes one call.  Any reply to it, even an exception, shows that there is no outage.

@@ -8,6 +8,7 @@ import (
 	"io"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -52,6 +53,7 @@ type pipe struct {
 	timeout     time.Duration // limit for each wait for the nodes; zero or less means none
 	unconfirmed span          // the lines that are being published
 	doubts      int           // the number of batches whose outcome is unknown
+	sent        atomic.Int64  // the number of lines that the client has taken
 
 	mu       sync.Mutex // guards warnings
 	warnings io.Writer
@@ -122,6 +124,7 @@ func (p *pipe) publishBatch(ctx context.Context, c *events.Client, next line, li
 			p.unconfirmed = span{next.number, next.number}
 			return refusal
 		}
+		p.sent.Add(1)
 		if !p.skips(next.text) {
 			p.unconfirmed = span{cmp.Or(p.unconfirmed.first, next.number), next.number}
 		}
