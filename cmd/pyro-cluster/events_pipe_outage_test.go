@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -92,7 +93,8 @@ func TestPipeEndsIfTheReachableNodesRefuseIt(t *testing.T) {
 	}
 }
 
-// Open connections outlast the removal of their secret.  This pipe needs 45 s for one batch.
+// Open connections outlast the removal of their secret, while the pipe's checks of the nodes are refused.
+// This pipe needs 45 s for one batch, and another node is down.
 func TestPipeThatMakesProgressIgnoresRefusals(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
@@ -107,7 +109,8 @@ func TestPipeThatMakesProgressIgnoresRefusals(t *testing.T) {
 	must(t, "events", "create", "orders", "--ns", ns, "--secret-file", nodeSecret)
 
 	slow := slowRelay(t, ns, 100*time.Millisecond)
-	pipe := runPipe(t.Context(), "events", "pub", "orders", "-", "--key", "k", "--ns", slow, "--secret-file", pipeSecret)
+	down := join("127.0.0.1", testport.Reserve(t, 0))
+	pipe := runPipe(t.Context(), "events", "pub", "orders", "-", "--key", "k", "--ns", slow+","+down, "--secret-file", pipeSecret)
 	io.WriteString(pipe.in, strings.Repeat("1\n", 450))
 	pipe.in.Close()
 	hasBegun := func() string {
@@ -116,9 +119,54 @@ func TestPipeThatMakesProgressIgnoresRefusals(t *testing.T) {
 	eventually(t, "the first line", "true", hasBegun)
 	writeFile(t, nodeSecret, strings.Repeat("b", 16))
 
-	if code := <-pipe.code; code != exitOK {
-		t.Errorf("exit %d, stderr %q", code, pipe.warnings())
+	code := <-pipe.code
+	if warnings := pipe.warnings(); code != exitOK || strings.Contains(warnings, "no node accepts") {
+		t.Errorf("exit %d, stderr %q", code, warnings)
 	}
+}
+
+func TestPipeWithASlowCallIgnoresRefusalsOfNewConnections(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	var isSecretRemoved atomic.Bool
+	validate := func(context.Context, any) (any, error) {
+		if isSecretRemoved.Load() {
+			return nil, core.ErrAccessDenied
+		}
+		return "hello", nil
+	}
+	ns := startFakeBroker(t, core.DaemonOptions{ValidateHandshake: validate}, func(context.Context, *core.Daemon) error {
+		isSecretRemoved.Store(true)
+		time.Sleep(3 * time.Second)
+		return nil
+	})
+	if r := cliInput(t, "first\n", "events", "pub", "orders", "-", "--ns", ns); r.code != exitOK || r.stderr != "" {
+		t.Errorf("exit %d, stderr %q", r.code, r.stderr)
+	}
+}
+
+// startFakeBroker returns the address of a node that runs publish for each batch.
+func startFakeBroker(t *testing.T, options core.DaemonOptions, publish func(context.Context, *core.Daemon) error) string {
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	node, err := core.NewDaemon(ln, options)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { node.Close() })
+	publishEvents := expose.Method{
+		Name:   "publish_events",
+		Params: []expose.Param{{Name: "publisher"}, {Name: "first"}, {Name: "events"}},
+		Func:   func(ctx context.Context, _ []any) (any, error) { return []any{}, publish(ctx, node) },
+	}
+	servant := &expose.Servant{Class: "Broker", Methods: []expose.Method{publishEvents}}
+	if _, err := node.Register(events.ObjectID, servant, expose.Options{}); err != nil {
+		t.Fatal(err)
+	}
+	go node.Serve(t.Context())
+	return ln.Addr().String()
 }
 
 // slowRelay returns an address that leads to target, with a delay for each request.
@@ -166,31 +214,35 @@ func (w slowWriter) Write(b []byte) (int, error) {
 func TestPipeDoesNotTakeADoubtForTheEndOfAnOutage(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
+	inputs := map[string]string{
+		"one line":                     "first\n",
+		"more than the client buffers": strings.Repeat(strings.Repeat("x", 1000)+"\n", 3000),
 	}
-	node, err := core.NewDaemon(ln, core.DaemonOptions{})
-	if err != nil {
-		t.Fatal(err)
+	for name, input := range inputs {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			checkPipeAtACrashingNode(t, input)
+		})
 	}
-	defer node.Close()
-	crash := func(ctx context.Context, _ []any) (any, error) {
+}
+
+func checkPipeAtACrashingNode(t *testing.T, input string) {
+	ns := startFakeBroker(t, core.DaemonOptions{}, func(ctx context.Context, node *core.Daemon) error {
 		go node.Close()
 		<-ctx.Done()
-		return nil, ctx.Err()
-	}
-	params := []expose.Param{{Name: "publisher"}, {Name: "first"}, {Name: "events"}}
-	methods := []expose.Method{{Name: "publish_events", Params: params, Func: crash}}
-	if _, err := node.Register(events.ObjectID, &expose.Servant{Class: "Broker", Methods: methods}, expose.Options{}); err != nil {
-		t.Fatal(err)
-	}
-	go node.Serve(t.Context())
-
-	r := cliInput(t, "first\n", "events", "pub", "orders", "-", "--ns", ln.Addr().String())
-	wantFailure(t, r, "line 1 may not be published")
-	if strings.Contains(r.stderr, "reachable again") {
-		t.Errorf("stderr %q says that the dead node is back", r.stderr)
+		return ctx.Err()
+	})
+	ctx, cancel := context.WithTimeout(t.Context(), 12*time.Second) // The client gives a call up after 5 s.
+	defer cancel()
+	pipe := runPipe(ctx, "events", "pub", "orders", "-", "--ns", ns)
+	go func() {
+		defer pipe.in.Close()
+		io.WriteString(pipe.in, input)
+	}()
+	<-pipe.code
+	warnings := pipe.warnings()
+	if !strings.Contains(warnings, "may not be published") || strings.Contains(warnings, "reachable again") {
+		t.Errorf("stderr %q, want lines in doubt, and no word that the dead node is back", warnings)
 	}
 }
 

@@ -22,7 +22,7 @@ const (
 
 const outageEnded = "the nodes are reachable again"
 
-// outage is the result of checking the nodes.  The zero value means that one of them has answered.
+// outage is the result of checking the nodes.  The zero value means that the pipe need not wait for them.
 type outage struct {
 	cause     error
 	isRefusal bool // a node is up, but disagrees with the client on TLS or credentials
@@ -91,12 +91,12 @@ func (p *pipe) watchNodes(ctx context.Context, c *events.Client) (last outage, h
 // checkIfStalled pauses, and then checks the nodes unless the pipe has made progress.  A check needs a
 // new connection, which the nodes may refuse while the pipe's own still works.
 func (p *pipe) checkIfStalled(ctx context.Context, c *events.Client) outage {
-	sentBefore := p.sent.Load()
-	if !deadline.Sleep(ctx, outageCheckPause) || p.sent.Load() != sentBefore {
+	appendsBefore := p.appends.Load()
+	if !deadline.Sleep(ctx, outageCheckPause) || p.appends.Load() != appendsBefore {
 		return outage{}
 	}
 	result := p.checkNodes(ctx, c)
-	if p.sent.Load() != sentBefore {
+	if p.appends.Load() != appendsBefore {
 		return outage{}
 	}
 	return result
@@ -109,6 +109,11 @@ func (p *pipe) checkNodes(ctx context.Context, c *events.Client) outage {
 	_, err := c.Topics(ctx)
 	failed, ok := errors.AsType[*failover.CallError](err)
 	if !ok {
+		return outage{}
+	}
+	// If all nodes refuse, a call gives up at once.  So will the publication, if it needs a new connection.
+	hasKeptTrying := errors.Is(err, context.DeadlineExceeded)
+	if !hasKeptTrying {
 		return outage{}
 	}
 	for _, try := range failed.Tries {

@@ -53,7 +53,7 @@ type pipe struct {
 	timeout     time.Duration // limit for each wait for the nodes; zero or less means none
 	unconfirmed span          // the lines that are being published
 	doubts      int           // the number of batches whose outcome is unknown
-	sent        atomic.Int64  // the number of lines that the client has taken
+	appends     atomic.Int64  // the number of finished calls that have published a single line
 
 	mu       sync.Mutex // guards warnings
 	warnings io.Writer
@@ -124,7 +124,6 @@ func (p *pipe) publishBatch(ctx context.Context, c *events.Client, next line, li
 			p.unconfirmed = span{next.number, next.number}
 			return refusal
 		}
-		p.sent.Add(1)
 		if !p.skips(next.text) {
 			p.unconfirmed = span{cmp.Or(p.unconfirmed.first, next.number), next.number}
 		}
@@ -151,6 +150,7 @@ func (p *pipe) send(ctx context.Context, c *events.Client, text string) error {
 	ctx, cancel := p.limited(ctx)
 	defer cancel()
 	if p.needsDurableTopic() {
+		defer p.appends.Add(1)
 		return p.messages(ctx, c, []string{text})
 	}
 	return c.PublishAsync(ctx, p.topic, p.value(text))
