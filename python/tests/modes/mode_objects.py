@@ -1,7 +1,6 @@
 """The served side of the table: one object with plain methods, and its twin with async ones."""
 
 import asyncio
-import collections
 import contextlib
 import contextvars
 import dataclasses
@@ -17,9 +16,17 @@ import pyro_cluster as pc
 from Pyro5.api import current_context, oneway
 from waiting import WAIT_TIMEOUT
 
+
+class _Queues(dict):
+    """Creates a queue for each new key. With a defaultdict, two threads could each create their own."""
+
+    def __missing__(self, key):
+        return self.setdefault(key, queue.SimpleQueue())
+
+
 # By these, a method and its probe talk without the product. Each run of a probe has a key of its own.
-NOTES = collections.defaultdict(queue.SimpleQueue)
-PERMISSIONS = collections.defaultdict(queue.SimpleQueue)
+NOTES = _Queues()
+PERMISSIONS = _Queues()
 
 # The deployment puts a proxy here, through which methods make their nested calls.
 PROXIES = {}
