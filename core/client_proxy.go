@@ -7,9 +7,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/core/internal/dial"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/sys/tcpdial"
 )
 
 // Caller is what a [Proxy] of one endpoint and a proxy of an object group have in common.
@@ -50,7 +50,7 @@ type Resolver interface {
 // flight wait until their contexts end, at most for SilenceTimeout.  Python's servers do not answer
 // PING during a call, so only its context ends a lost call to them.
 type Proxy struct {
-	rotation dial.Rotation
+	rotation tcpdial.Rotation
 
 	uri          python.URI
 	opts         ProxyOptions

@@ -25,6 +25,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/once"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callid"
+	"github.com/pyro-cluster/pyro-cluster/internal/sys/tcpdial"
 )
 
 // annotationForwarded marks the CONNECT of a node that forwards calls.  The receiver does not
@@ -55,7 +56,7 @@ func Dial(ctx context.Context, uri python.URI, opts core.ProxyOptions) (*Conn, e
 	network, address := uri.Address()
 	dialer := opts.Dial
 	if dialer == nil {
-		dialer = new(dial.Rotation).Host
+		dialer = new(tcpdial.Rotation).Host
 	}
 	nc, err := dialer(ctx, network, address)
 	if err != nil {

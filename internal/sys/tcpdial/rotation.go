@@ -1,6 +1,5 @@
-// Package dial establishes connections, for both ends: dialing, TLS, the payloads of CONNECT and
-// its answers, and the address that a server advertises.
-package dial
+// Package tcpdial opens connections to hosts that have names.
+package tcpdial
 
 import (
 	"context"
@@ -18,11 +17,18 @@ import (
 // at least 100 ms).
 const stagger = 100 * time.Millisecond
 
-type dialFunc func(ctx context.Context, network, address string) (net.Conn, error)
+// Func opens a connection, like [net.Dialer.DialContext].
+type Func = func(ctx context.Context, network, address string) (net.Conn, error)
 
 // Rotation rotates the addresses of a host name, so that each connect starts with the next one.  If
 // an address accepts connections but hangs, the retry goes to another.  The zero value is ready.
-type Rotation struct{ turn atomic.Uint32 }
+type Rotation struct {
+	// Lookup and Connect replace the system's resolver and sockets in simulations.  Both may be nil.
+	Lookup  func(ctx context.Context, network, host string) ([]netip.Addr, error)
+	Connect Func
+
+	turn atomic.Uint32
+}
 
 // order sorts addresses, and moves the one whose turn it is to the front.
 func (r *Rotation) order(found []netip.Addr) []netip.Addr {
@@ -36,12 +42,18 @@ func (r *Rotation) order(found []netip.Addr) []netip.Addr {
 // starts, as in Happy Eyeballs (RFC 8305), and takes the first that answers.  Go's dialer tries
 // them in turn, which takes seconds if the first belongs to a machine that is down.
 func (r *Rotation) Host(ctx context.Context, network, address string) (net.Conn, error) {
-	var dialer net.Dialer
+	lookup, connect := r.Lookup, r.Connect
+	if lookup == nil {
+		lookup = net.DefaultResolver.LookupNetIP
+	}
+	if connect == nil {
+		connect = new(net.Dialer).DialContext
+	}
 	host, port, err := net.SplitHostPort(address)
 	if _, literal := netip.ParseAddr(host); network != "tcp" || err != nil || literal == nil || host == "" {
-		return dialer.DialContext(ctx, network, address)
+		return connect(ctx, network, address)
 	}
-	found, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
+	found, err := lookup(ctx, "ip", host)
 	if err != nil {
 		return nil, &net.OpError{Op: "dial", Net: network, Err: err}
 	}
@@ -50,13 +62,13 @@ func (r *Rotation) Host(ctx context.Context, network, address string) (net.Conn,
 	for i, a := range found {
 		addresses[i] = net.JoinHostPort(a.Unmap().String(), port)
 	}
-	return first(ctx, dialer.DialContext, addresses)
+	return first(ctx, connect, addresses)
 }
 
 // first returns the first connection to any of addresses, which must not be empty.  If all fail, it
 // prefers any other error to "connection refused", since that server may yet answer.  Among
 // refusals it picks the same one whatever the order.
-func first(ctx context.Context, dial dialFunc, addresses []string) (net.Conn, error) {
+func first(ctx context.Context, dial Func, addresses []string) (net.Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	type outcome struct {
 		conn net.Conn
