@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import contextlib
 import ssl
 import time
 from typing import NamedTuple
 
-from ._runtime import Runtime, Stream
+from ._runtime import Runtime, Stream, is_shortage
 from ._tls import TLSStream
 
 
@@ -47,11 +46,21 @@ class Endpoint(NamedTuple):
 
     async def open(self, runtime: Runtime, ips: list[str], deadline: float) -> Stream:
         """Try the addresses in order. Each gets an equal share of the remaining time."""
-        for i, ip in enumerate(ips[:-1]):
-            now = time.monotonic()
-            with contextlib.suppress(OSError):
-                return await runtime.open((ip, self.port), now + (deadline - now) / (len(ips) - i))
-        return await runtime.open((ips[-1], self.port), deadline)
+        failure: OSError | None = None
+        try:
+            for i, ip in enumerate(ips):
+                now = time.monotonic()
+                try:
+                    return await runtime.open((ip, self.port), now + (deadline - now) / (len(ips) - i))
+                except OSError as error:
+                    # On a machine without IPv6, an IPv6 address fails like a lack of ports. That must not hide the
+                    # error of an address that was tried.
+                    if failure is None or not is_shortage(error):
+                        failure = error
+            assert failure is not None
+            raise failure
+        finally:
+            del failure  # Its traceback has this frame, and that cycle would keep the caller's locals.
 
 
 def join_location(host: str, port: int) -> str:

@@ -9,6 +9,7 @@ A deadline is a value of ``time.monotonic()``, or infinity.
 
 from __future__ import annotations
 
+import errno
 import logging
 import math
 import select
@@ -28,6 +29,9 @@ Address = tuple[str, int] | str
 OnEnd = Callable[[], None] | None
 
 NO_UNIX_SOCKETS = "Python has no Unix sockets on Windows"
+
+# When the local ports are used up, connect() fails with EADDRNOTAVAIL on Linux, and with EADDRINUSE on some systems.
+_SHORTAGES = (errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ENOBUFS, errno.EADDRNOTAVAIL, errno.EADDRINUSE)
 
 log = logging.getLogger("pyro_cluster")
 
@@ -165,6 +169,11 @@ def is_deadline(error: BaseException) -> bool:
 def is_eof(error: BaseException) -> bool:
     """Report whether a stream has ended cleanly. With an errno, TCP has reset the connection."""
     return isinstance(error, ConnectionResetError) and not error.errno
+
+
+def is_shortage(error: BaseException) -> bool:
+    """Report whether a connection was not even tried, because this machine lacks files, ports or memory."""
+    return isinstance(error, OSError) and error.errno in _SHORTAGES
 
 
 def poller(fd: int) -> Callable[[float | None], object]:
