@@ -2,16 +2,21 @@
 
 from __future__ import annotations
 
+import math
 import time
 from collections.abc import Sequence
 
 from .._codec._wire import Message
 from .._io._runtime import is_deadline
 from ._connection import Connection
+from ._evidence import Evidence
 from ._member import PROBE_AFTER, TRANSPORT_ERRORS, Member
 
 _TURN = 0.01  # seconds for which each of several open attempts is read
 _TRUST_NOTICE = 1.0  # seconds for which a drain notice shows that its server lives; it sends five in that time
+# Seconds after a drain notice for which a server does not count as silent. A method that holds the GIL interrupts the
+# notices. The client does not know the server's drain timeout, so this is the default of pc.serve.
+_DRAIN_TIMEOUT = 20.0
 
 
 class Attempt:
@@ -43,7 +48,22 @@ class Attempt:
         """Report whether the reply may never come. A draining server fails its probes, but sends notices."""
         if time.monotonic() - self.connection.drain_notice_at < _TRUST_NOTICE:
             return False
-        return self.member.ejected or self.member.has_moved(self.connection)
+        member = self.member
+        if member.has_moved(self.connection):
+            return True
+        # A node may reject handshakes because it is cut off, and another node can then do better.
+        is_only_full = member.evidence is Evidence.ANSWERED and not self.is_at_node
+        lacks_only_dns = member.evidence is Evidence.UNRESOLVED
+        return member.ejected and not (is_only_full or lacks_only_dns)
+
+    def silent_since(self, now: float) -> float:
+        """Return the time since which the server has sent nothing, or infinity if its silence has an excuse."""
+        member, connection = self.member, self.connection
+        may_be_draining = now - connection.drain_notice_at < _DRAIN_TIMEOUT
+        was_not_probed = member.evidence is Evidence.NOT_TRIED
+        if may_be_draining or was_not_probed:
+            return math.inf
+        return max(member.silent_since, connection.piece_at)
 
 
 async def first_ended(attempts: Sequence[Attempt], waiting_since: float | None = None) -> Attempt | None:

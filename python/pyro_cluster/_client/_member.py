@@ -23,6 +23,7 @@ from .._io._runtime import Runtime, is_deadline, log
 from .._settings._token import server_token
 from ._backoff import MAX_CONNECT_TIMEOUT, Backoffs, Dial, Stage
 from ._connection import Connection, Metadata, Refused
+from ._evidence import Evidence, evidence_of
 from ._outlier import FailureRate
 from ._pool import Pool
 
@@ -113,6 +114,7 @@ class Member:
         self.answered_at = -math.inf  # the time of its latest answer to a handshake, a ping or a request
         self.ejected = False  # it does not answer this client
         self.silent_since = math.inf  # the time since which probes have got no answer, not even a refusal
+        self.evidence = Evidence.NONE  # what the latest failed probe shows, or else the error that has ejected it
         self.failures = FailureRate()
         self.metadata: Metadata | None = None  # the metadata from the latest handshake
         self._has_fast_path = False  # whether the server supports the fast path, according to the latest handshake
@@ -191,7 +193,8 @@ class Member:
         self._pool.trim()
         started = time.monotonic()
         with _dialling(self.backoff.transport) as dial:
-            connection = await self._open(dial, deadline)
+            ips = await self.endpoint.resolve(self._dialer.runtime, deadline) if self.endpoint else []
+            connection = await self._open(ips, deadline, dial)
         try:
             with _dialling(self.backoff.handshake) as dial:
                 dial.is_accepted = True
@@ -203,16 +206,15 @@ class Member:
         self.connect_allowance = min(2 * (self.answered_at - started), MAX_CONNECT_TIMEOUT)
         return connection
 
-    async def _open(self, dial: Dial, deadline: float) -> Connection:
+    async def _open(self, ips: list[str], deadline: float, dial: Dial | None = None) -> Connection:
         dialer = self._dialer
-        ips: list[str] = []
         if self.endpoint is None:
             stream = await dialer.runtime.open(self.uri.sockname, deadline)
         else:
-            ips = await self.endpoint.resolve(dialer.runtime, deadline)
             tls = dialer.tls()
             stream = await self.endpoint.open(dialer.runtime, ips, deadline)
-            dial.is_accepted = True
+            if dial is not None:
+                dial.is_accepted = True
             stream = await self.endpoint.secure(stream, tls, deadline)
         connection = Connection(stream, dialer.serializer, self._ref)
         connection.ips = ips
@@ -266,6 +268,7 @@ class Member:
         """Prefer other members until this one answers a call or a probe."""
         if not self.ejected and not self._dialer.runtime.closed:
             self.ejected = True
+            self.evidence = evidence_of(error)
             log.info("%s is ejected: %s", self.uri, error)
 
     def readmit(self) -> None:
@@ -292,13 +295,40 @@ class Member:
             # The probe's connection is not pooled, or a caller would take it and get another session instance.
             (await self.connect(deadline)).close()
         except TRANSPORT_ERRORS as error:
-            if is_deadline(error):
-                # The server may only be busy, so the next probe gets more time. Only a quicker handshake lowers the
-                # allowance. If replies to calls did, each probe would be as short as the first, and fail again.
-                self.connect_allowance = min(2 * allowed, MAX_CONNECT_TIMEOUT)
-            refused = isinstance(error, (Refused, ConnectionError))
-            self.silent_since = math.inf if refused else min(self.silent_since, time.monotonic())
-            self.eject(error)
+            is_unresolved = evidence_of(error) is Evidence.UNRESOLVED
+            if is_unresolved and self.calls and self._ips:
+                await self._probe_without_dns(error, allowed)
+            else:
+                self._note_failed_probe(error, allowed)
         else:
             self.readmit()
         self._next_probe = time.monotonic() + _PROBE_INTERVAL
+
+    async def _probe_without_dns(self, lookup_error: BaseException, allowed: float) -> None:
+        """Check the server at its last addresses, for the calls that wait there.
+
+        The member stays ejected and its backoff goes on, because a new connection for a call still needs DNS.
+        """
+        self.eject(lookup_error)
+        deadline = time.monotonic() + allowed
+        self._next_probe = deadline + _PROBE_INTERVAL
+        try:
+            with contextlib.closing(await self._open(self._ips, deadline)) as connection:
+                await self._handshake(connection, deadline)
+        except TRANSPORT_ERRORS as error:
+            self._note_failed_probe(error, allowed)
+        else:
+            self.silent_since = math.inf
+            self._note_failed_probe(lookup_error, allowed)
+
+    def _note_failed_probe(self, error: BaseException, allowed: float) -> None:
+        if is_deadline(error):
+            # The server may only be busy, so the next probe gets more time. Only a quicker handshake lowers the
+            # allowance. If replies to calls did, each probe would be as short as the first, and fail again.
+            self.connect_allowance = min(2 * allowed, MAX_CONNECT_TIMEOUT)
+        evidence = self.evidence = evidence_of(error)
+        if evidence in (Evidence.ANSWERED, Evidence.PORT_CLOSED):
+            self.silent_since = math.inf
+        elif evidence is Evidence.NONE:
+            self.silent_since = min(self.silent_since, time.monotonic())
+        self.eject(error)

@@ -237,7 +237,7 @@ class Retries:
             member.probe()
 
         if pinned := next((attempt for attempt in call.attempts if attempt.connection.pinned), None):
-            silence = now - max(pinned.sent, pinned.member.silent_since)
+            silence = now - max(pinned.sent, pinned.silent_since(now))
             if silence >= KEEPALIVE_TIMEOUT and len(silent) < len(members):
                 pinned.deadline = 0.0  # it times out, and the call fails over
             return None
@@ -293,8 +293,9 @@ class Retries:
 
 
 def _may_be_only_busy(attempt: Attempt, now: float) -> bool:
-    member = attempt.member
-    return not member.has_moved(attempt.connection) and now - member.silent_since < _PRESUMED_DEAD
+    if attempt.member.has_moved(attempt.connection):
+        return False
+    return now - attempt.silent_since(now) < _PRESUMED_DEAD
 
 
 def _is_overload(error: BaseException) -> bool:

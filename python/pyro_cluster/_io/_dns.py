@@ -18,6 +18,10 @@ from ._runtime import time_left
 _KEEP_LATE_ANSWER = 5.0  # seconds
 
 
+class LookupTimeout(TimeoutError):
+    """DNS has not answered before the deadline."""
+
+
 def _addresses_of(found: Iterable[tuple[Any, ...]]) -> list[str]:
     """Return the IP addresses in a result of getaddrinfo(), with their IPv6 zones."""
     return [f"{ip}%{rest[2]}" if any(rest[2:]) and "%" not in ip else ip for *_, (ip, *rest) in found]
@@ -74,7 +78,7 @@ class HostResolver:
         await join(lookup, time_left(deadline))
         if lookup.answer is None:
             self._late[host] = lookup
-            raise TimeoutError(f"the DNS lookup of {host} timed out")
+            raise LookupTimeout(f"the DNS lookup of {host} timed out")
         self._late.pop(host, None)
         if isinstance(lookup.answer, Exception):
             raise lookup.answer
