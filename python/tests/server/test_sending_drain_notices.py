@@ -1,6 +1,7 @@
 """A draining server tells the clients that wait for it that it still lives."""
 
 import contextlib
+import marshal
 import queue
 import socket
 import ssl
@@ -9,9 +10,10 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
+import pyro_cluster as pc
 import pytest
 import serpent
-from lone_server import lone_server
+from lone_server import daemon_of_server, lone_server
 from Pyro5 import protocol
 from pyro_cluster._codec import _fast_messages
 from pyro_cluster._codec._wire import HEADER_SIZE, Message, encode, encode_annotations
@@ -20,6 +22,7 @@ from pyro_cluster.testing import find_program
 from things import BOUND
 from waiting import wait_until
 
+MARSHAL = 2
 NOTICE = encode(protocol.MSG_RESULT, 0, 65535, 1, b"", b"PCDR\0\0\0\0")
 
 
@@ -31,6 +34,13 @@ class Slow:
         self.begun.put(None)
         self.may_end.wait(BOUND)
         return "x" * size
+
+
+class SlowReplica:
+    slow = None  # A replica's own attributes are saved, and a Slow cannot be.
+
+    def wait(self, size):
+        return self.slow.wait(size)
 
 
 class RawClient:
@@ -150,3 +160,44 @@ def test_a_full_buffer_neither_blocks_the_drain_nor_tears_a_notice(daemon, dial,
     slow.may_end.set()
     wait_until(lambda: not connection.owes_reply)
     assert client.read_reply().endswith(b"'x'")
+
+
+def test_a_replica_sends_notices_between_the_replies_to_a_batch(slow, contexts, monkeypatch):
+    for name in "_GRACE", "_QUIET", "_POLL_INTERVAL", "_NOTICE_INTERVAL":
+        monkeypatch.setattr(_daemon, name, 0.001)
+    monkeypatch.setattr(SlowReplica, "slow", slow)
+    server_tls, client_tls = contexts
+    server = pc.Server("it", SlowReplica(), replicated=True)
+    notice = encode(protocol.MSG_RESULT, 0, 65535, MARSHAL, b"", b"PCDR\0\0\0\0")
+    hello = marshal.dumps({"handshake": {"token": server._replica.new_token(), "term": 1}, "object": "it"})
+    calls = [("it", "wait", (8 << 20,), {}), ("it", "pc_get_state", (), {})]
+
+    with contextlib.ExitStack() as stack:
+        daemon = stack.enter_context(daemon_of_server(server, server_tls))
+        sock = stack.enter_context(socket.create_connection(("127.0.0.1", daemon.port), BOUND))
+        if client_tls:
+            sock = stack.enter_context(client_tls.wrap_socket(sock, server_hostname="127.0.0.1"))
+        leader = RawClient(sock, stack.enter_context(sock.makefile("rb")), slow)
+        sock.sendall(encode(protocol.MSG_CONNECT, 0, 0, MARSHAL, hello, encode_annotations({"PCAB": b"\x08"})))
+        assert Message(leader.read()).type == protocol.MSG_CONNECTOK
+        batch = (encode(protocol.MSG_INVOKE, 0, n, MARSHAL, marshal.dumps(call)) for n, call in enumerate(calls, 1))
+        sock.sendall(b"".join(batch))
+        slow.begun.get(timeout=BOUND)
+
+        # The port must not close before the first notice, or a leader behind a proxy would take the server for lost.
+        first_messages, close_port = [], _daemon.REACTOR.unwatch
+        with monkeypatch.context() as patch:
+            patch.setattr(
+                _daemon.REACTOR, "unwatch", lambda port: (first_messages.append(leader.read()), close_port(port))
+            )
+            assert not daemon.drain(deadline=0)
+        assert first_messages == [notice]
+
+        drained = stack.enter_context(ThreadPoolExecutor()).submit(daemon.drain, time.monotonic() + BOUND)
+        assert [leader.read() for _ in range(3)] == [notice] * 3
+        slow.may_end.set()
+        result, refusal = (message for message in iter(leader.read, b"") if message != notice)
+        assert (Message(result).seq, Message(refusal).seq) == (1, 2)
+        assert b"x" * (8 << 20) in result
+        assert Message(refusal).flags & protocol.FLAGS_EXCEPTION
+        assert drained.result()
