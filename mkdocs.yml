@@ -129,6 +129,7 @@ nav:
           - security.md
           - rights.md
           - gateway.md
+          - proxies.md
       - Run:
           - operating.md
           - kubernetes-operations.md

@@ -30,7 +30,7 @@ chromium:
 
 ##@ Slower tests: the stages of .ci/run and of "make before-release"
 
-STAGES = test-race test-long test-faults test-power test-stopping test-gray test-events test-security test-stalls api released-guides test-upgrade test-million \
+STAGES = test-race test-long test-faults test-power test-stopping test-gray test-events test-security test-proxy test-stalls api released-guides test-upgrade test-million \
   test-modes test-slow-path test-pythons test-applications test-postgres test-examples test-suites test-java test-page \
   test-localhost6 test-machines test-tools test-install test-deb lint-workflows cross test-macos test-windows
 
@@ -119,6 +119,13 @@ security-service:
 test-security: build venv security-service ## each procedure of docs/security.md while every kind of program runs, Linux with iproute2 (SECURITY='-k both')
 	scripts/in-memory.sh $(NAMESPACE) --net $(WITH_ADDRESSES) \
 	  $(PYTEST) -n 3 --stacks-after=0 python/tests/security $(SECURITY)
+
+# Each test creates its own namespaces.  They mostly wait, so twelve run at a time.
+.PHONY: test-proxy
+test-proxy: build venv ## servers behind HAProxy that are killed, frozen and stopped, and DNS that fails, Linux with iproute2 (PROXIES='-k freeze -rP')
+	@PATH="$$PATH:/usr/sbin"; command -v haproxy >/dev/null && command -v dnsmasq >/dev/null || scripts/need-packages.sh haproxy dnsmasq-base
+	$(GO) build -o bin/proxy-service ./internal/e2e/proxy
+	scripts/in-memory.sh $(PYTEST) -n 12 --dist worksteal --stacks-after=0 python/tests/proxy/behind_haproxy.py $(PROXIES)
 
 .PHONY: test-stalls
 test-stalls: venv ## each kind of call and connection while a live server falls behind, three minutes (SEED=1 STALLS='-run /stock -v')
