@@ -21,6 +21,8 @@ func TestFirst(t *testing.T) {
 			return c, nil
 		case "refuses":
 			return nil, syscall.ECONNREFUSED
+		case "unusable":
+			return nil, syscall.EADDRNOTAVAIL
 		}
 		<-ctx.Done() // a machine that is down
 		return nil, context.Cause(ctx)
@@ -36,6 +38,9 @@ func TestFirst(t *testing.T) {
 		{"silent, then one", []string{"silent", "answers"}, stagger, nil},
 		{"two silent, then one", []string{"silent", "silent", "answers"}, 2 * stagger, nil},
 		{"all refuse", []string{"refuses", "refuses"}, 0, syscall.ECONNREFUSED},
+		{"no IPv6, then refused", []string{"unusable", "refuses"}, 0, syscall.ECONNREFUSED},
+		{"refused, then no IPv6", []string{"refuses", "unusable"}, 0, syscall.ECONNREFUSED},
+		{"no IPv6, then silent", []string{"unusable", "silent"}, time.Second, context.DeadlineExceeded},
 		{"one may yet answer", []string{"refuses", "silent", "refuses"}, time.Second, context.DeadlineExceeded},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

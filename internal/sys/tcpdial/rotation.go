@@ -53,6 +53,9 @@ func (r *Rotation) Host(ctx context.Context, network, address string) (net.Conn,
 	if _, literal := netip.ParseAddr(host); network != "tcp" || err != nil || literal == nil || host == "" {
 		return connect(ctx, network, address)
 	}
+	if known := addressIn(ctx); known.IsValid() {
+		return connect(ctx, network, net.JoinHostPort(known.Addr().Unmap().String(), port))
+	}
 	found, err := lookup(ctx, "ip", host)
 	if err != nil {
 		return nil, &net.OpError{Op: "dial", Net: network, Err: err}
@@ -66,8 +69,7 @@ func (r *Rotation) Host(ctx context.Context, network, address string) (net.Conn,
 }
 
 // first returns the first connection to any of addresses, which must not be empty.  If all fail, it
-// prefers any other error to "connection refused", since that server may yet answer.  Among
-// refusals it picks the same one whatever the order.
+// returns the error that [isPreferred].
 func first(ctx context.Context, dial Func, addresses []string) (net.Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	type outcome struct {
@@ -107,8 +109,7 @@ func first(ctx context.Context, dial Func, addresses []string) (net.Conn, error)
 			if o.err == nil {
 				return o.conn, nil
 			}
-			if failed == nil || (sockerr.IsRefused(failed) &&
-				(!sockerr.IsRefused(o.err) || o.err.Error() < failed.Error())) {
+			if failed == nil || isPreferred(o.err, failed) {
 				failed = o.err
 			}
 			if len(addresses) > 0 {
@@ -118,4 +119,20 @@ func first(ctx context.Context, dial Func, addresses []string) (net.Conn, error)
 			}
 		}
 	}
+}
+
+// isPreferred reports whether err, from one address of a host, says more than an earlier error from
+// another address.
+func isPreferred(err, earlier error) bool {
+	switch {
+	case sockerr.IsAddrUnavailable(err):
+		// A machine without IPv6 reports this for each IPv6 address.  The caller would take it for a
+		// lack of local ports, and so excuse a server whose IPv4 address is dead.
+		return false
+	case sockerr.IsAddrUnavailable(earlier):
+		return true
+	case sockerr.IsRefused(err) && sockerr.IsRefused(earlier):
+		return err.Error() < earlier.Error() // The choice does not depend on the order.
+	}
+	return sockerr.IsRefused(earlier) // The server at the other address may yet answer.
 }
