@@ -102,7 +102,7 @@ func (dp *dispatcher) answerNext() (goesOn bool) {
 		}
 		dp.lendMemory(dp.conn.MemoryOf(m.Payload))
 		dp.holdQuota()
-		dp.conn.caller.begin(&m)
+		dp.conn.beginWaiting(&m)
 		goesOn = dp.answer(dp.conn.ctx, &r)
 		dp.conn.caller.end()
 		dp.releaseQuota()

@@ -24,38 +24,50 @@ const drainNoticeInterval = 200 * time.Millisecond
 type waitingCaller struct {
 	takesNotices bool // belongs to the connection's goroutine
 
-	mu        sync.Mutex // guards isWaiting, and is held while a notice is written
-	isWaiting bool
+	mu          sync.Mutex // guards what follows, and is held while a notice is written
+	isWaiting   bool
+	isNoticeDue bool // a timer will call repeatDrainNotice
 }
 
-// begin is called when a request has been read, and before the daemon decides whether to refuse it.
-func (w *waitingCaller) begin(request *wire.Message) {
-	if w.takesNotices && request.Type == wire.MsgInvoke && request.Flags&wire.FlagOneway == 0 {
-		w.setWaiting(true)
+// beginWaiting is called when a request has been read, and before the daemon decides whether to refuse it.
+func (c *serverConn) beginWaiting(request *wire.Message) {
+	w := &c.caller
+	if !w.takesNotices || request.Type != wire.MsgInvoke || request.Flags&wire.FlagOneway != 0 {
+		return
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.isWaiting = true
+	if c.isDraining() { // A stream may still ask for its next item.
+		c.scheduleDrainNoticeLocked()
 	}
 }
 
 // end is called before the reply is written.
 func (w *waitingCaller) end() {
 	if w.takesNotices {
-		w.setWaiting(false)
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.isWaiting = false
 	}
-}
-
-func (w *waitingCaller) setWaiting(isWaiting bool) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.isWaiting = isWaiting
 }
 
 // repeatDrainNotice sends notices until the running call of a plain connection ends.
 func (c *serverConn) repeatDrainNotice() {
 	c.caller.mu.Lock()
 	defer c.caller.mu.Unlock()
+	c.caller.isNoticeDue = false
 	if !c.caller.isWaiting {
 		return
 	}
 	if _, err := c.Write(drainNotice); err == nil {
+		c.scheduleDrainNoticeLocked()
+	}
+}
+
+func (c *serverConn) scheduleDrainNoticeLocked() {
+	if !c.caller.isNoticeDue {
+		c.caller.isNoticeDue = true
 		time.AfterFunc(drainNoticeInterval, c.repeatDrainNotice)
 	}
 }

@@ -349,7 +349,7 @@ func (dp *dispatcher) forwardNext(m wire.Message, err error) (goesOn bool) {
 	case m.Type == wire.MsgPing:
 		goesOn = dp.answerPing(m) == nil
 	case m.Type == wire.MsgInvoke:
-		dp.conn.caller.begin(&m)
+		dp.conn.beginWaiting(&m)
 		goesOn = dp.forward(m)
 		dp.conn.caller.end()
 	}

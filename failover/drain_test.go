@@ -2,6 +2,7 @@ package failover
 
 import (
 	"fmt"
+	"iter"
 	"strings"
 	"testing"
 	"time"
@@ -53,5 +54,37 @@ func TestUploadSurvivesDrain(t *testing.T) {
 		defer p.Close()
 		time.AfterFunc(1500*time.Millisecond, func() { draining.Shutdown(t.Context()) })
 		g.must(p.Call(t.Context(), "put", nil, strings.Repeat("x", 3<<20)))
+	})
+}
+
+type simTicker struct{}
+
+func (simTicker) Ticks() iter.Seq[int] {
+	return func(yield func(int) bool) {
+		for i := 0; yield(i); i++ {
+			time.Sleep(2 * time.Second)
+		}
+	}
+}
+
+// A stream continues during a drain, so the router needs notices for the items that are requested later.
+func TestSlowItemOfDrainingMemberGetsNotices(t *testing.T) {
+	simulate(t, func(t *testing.T, g *simGroup) {
+		draining := g.join("10.0.0.1", simTicker{}, core.DaemonOptions{})
+		p := core.NewProxy(draining.URI("worker"), core.ProxyOptions{Dial: g.Start("10.0.1.1").Dial, Plain: true})
+		defer p.Close()
+		var stream *core.Stream
+		g.must(p.Call(t.Context(), "ticks", &stream))
+		defer stream.Close(t.Context())
+		g.must(stream.Next(t.Context(), nil))
+		go draining.Shutdown(t.Context())
+		time.Sleep(time.Second)
+
+		isDraining := make(chan bool, 1)
+		time.AfterFunc(1500*time.Millisecond, func() { isDraining <- p.IsDraining() })
+		g.must(stream.Next(t.Context(), nil))
+		if !<-isDraining {
+			t.Error("no notice has arrived during the wait for the item")
+		}
 	})
 }
