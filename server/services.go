@@ -86,7 +86,10 @@ func (n *Node) startBackground(ctx context.Context, group *services) {
 	group.Go(func() { n.conductor.Run(ctx, raft) })
 	group.Go(func() { n.monitor.Run(ctx, raft) })
 	group.Go(func() {
-		prober := nameserver.Prober{Store: raft, Leader: raft, Proxy: n.dial, OnCertificate: n.monitor.SawCertificate, Logger: n.log}
+		prober := nameserver.Prober{
+			Store: raft, Leader: raft, Proxy: n.dial, Logger: n.log,
+			OnCertificate: n.monitor.SawCertificate, OnUnchecked: n.monitor.CouldNotCheck,
+		}
 		if err := prober.Run(ctx); err != nil && ctx.Err() == nil {
 			group.cancel(fmt.Errorf("probe members: %w", err))
 		}

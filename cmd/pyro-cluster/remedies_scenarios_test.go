@@ -32,6 +32,7 @@ var withoutRemedy = map[string]string{
 	diagnosis.SubscriptionLagging: "it is reported after 15 minutes",
 	diagnosis.SubscriptionLoss:    "it reports a loss that has happened, and ends after 15 minutes",
 	diagnosis.ServiceCrashing:     "it needs servers that are killed; TestStatusTellsTheTruth rolls their version back",
+	diagnosis.MemberUnchecked:     "it needs a DNS that fails; TestLivenessWithoutAddress repairs one",
 	diagnosis.LoopbackMember:      "it needs nodes beyond loopback",
 	diagnosis.EventsWaiting:       "it needs a server of the Python package",
 	diagnosis.TablesNearLimit:     "it needs a server of the Python package, and the remedy changes that program",

@@ -374,6 +374,18 @@ tests:
         exp_samples:
           - {labels: '{alertname="PyroServiceHung", severity="critical", pyro_cluster="bad"}', value: 1}
 
+  - name: the leader cannot check a member
+    interval: 1m
+    input_series:
+      - *scraped
+      - {series: 'pyro_problems{job="pyro-cluster", pyro_cluster="bad", instance="bad1", condition="member_unchecked", object="shop"}', values: 1+0x20}
+      - {series: 'pyro_problems{job="pyro-cluster", pyro_cluster="good", instance="good1", condition="member_unchecked"}', values: 0+0x20}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="PyroMembersUnchecked", severity="warning", pyro_cluster="bad"}', value: 1}
+
   - name: a service is overloaded
     interval: 1m
     input_series:

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/sys/tcpdial"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
@@ -110,7 +111,7 @@ func (c *probeClient) reach(ctx context.Context, uri python.URI) error {
 // mismatch it retries in the other mode.  If both fail, the error is that of the configured mode.
 func (c *probeClient) inEitherMode(ctx context.Context, uri python.URI, ping func(*core.Proxy) error) error {
 	try := func(flipTLS bool) error {
-		err := ping(c.proxy(uri, flipTLS))
+		err := ping(c.proxy(ctx, uri, flipTLS))
 		c.observeExpired(uri, err)
 		return err
 	}
@@ -145,16 +146,26 @@ func (c *probeClient) observeExpired(uri python.URI, err error) {
 
 // registered asks a daemon for the ids of its objects.
 func (c *probeClient) registered(ctx context.Context, daemon python.URI) (ids []string, err error) {
-	proxy := c.proxy(daemon, c.isFlipped(daemon))
+	proxy := c.proxy(ctx, daemon, c.isFlipped(daemon))
 	defer func() { _ = proxy.Close() }()
 	err = proxy.Call(ctx, "registered", &ids)
 	return ids, err
 }
 
+type dialerKey struct{}
+
+// withDialer makes the new connections of a probe use dial in place of the client's own dialer.
+func withDialer(ctx context.Context, dial tcpdial.Func) context.Context {
+	return context.WithValue(ctx, dialerKey{}, dial)
+}
+
 // proxy returns a proxy for one probe.  With flipTLS the server is not verified, so it gets no
 // credentials.
-func (c *probeClient) proxy(uri python.URI, flipTLS bool) *core.Proxy {
+func (c *probeClient) proxy(ctx context.Context, uri python.URI, flipTLS bool) *core.Proxy {
 	opts := c.opts
+	if dial, ok := ctx.Value(dialerKey{}).(tcpdial.Func); ok {
+		opts.Dial = dial
+	}
 	if flipTLS {
 		plain := opts.TLS == nil && opts.TLSSource == nil
 		opts.TLS, opts.TLSSource, opts.Handshake, opts.Credentials = nil, nil, nil, nil

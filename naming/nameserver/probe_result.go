@@ -2,11 +2,10 @@ package nameserver
 
 import (
 	"errors"
-	"net"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/internal/protocol/errcode"
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/sockerr"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/evidence"
 )
 
 // probeResult classifies the outcome of a probe.
@@ -20,39 +19,22 @@ const (
 	probeInconclusive             // this node could not probe
 )
 
-// classifyProbe classifies the error of a probe.
+// classifyProbe classifies the error of a probe.  A server whose certificate this node rejects counts
+// as silent, because clients cannot call it either.
 func classifyProbe(err error) probeResult {
-	switch {
-	case err == nil:
-		return probeAlive
-	case sockerr.IsRefused(err):
+	switch evidence.Of(err) {
+	case evidence.Answered:
+		if code, _ := errcode.OfRefusal(err); code == errcode.UnknownObject {
+			return probeMissing
+		}
+		return probeAlive // It may have no free workers, or want other credentials.
+	case evidence.PortClosed:
 		return probeRefused
-	case isLocalError(err):
+	case evidence.Unresolved, evidence.NotTried:
 		return probeInconclusive
 	}
-	// Package tls marks an alert from the peer only by this text.
-	if e, ok := errors.AsType[*net.OpError](err); ok && e.Op == "remote error" {
-		return probeAlive // the server runs, but rejects this node's certificate
+	if _, lacksCredentials := errors.AsType[*core.LocalError](err); lacksCredentials {
+		return probeInconclusive
 	}
-	code, ok := errcode.OfRefusal(err)
-	switch {
-	case !ok:
-		return probeNoAnswer
-	case code == errcode.UnknownObject:
-		return probeMissing
-	}
-	return probeAlive // "no free workers", or a daemon that wants another handshake
-}
-
-// isLocalError reports whether an error is this node's fault: it is out of file descriptors or
-// memory, its DNS is down, or it has no usable certificate or secret.
-func isLocalError(err error) bool {
-	if sockerr.IsExhausted(err) {
-		return true
-	}
-	if e, ok := errors.AsType[*net.DNSError](err); ok {
-		return !e.IsNotFound
-	}
-	_, local := errors.AsType[*core.LocalError](err)
-	return local
+	return probeNoAnswer
 }

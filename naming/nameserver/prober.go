@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"net/netip"
 	"slices"
 	"sync"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/sys/tcpdial"
 	"github.com/pyro-cluster/pyro-cluster/internal/wait/deadline"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
@@ -64,6 +66,10 @@ const daemonID = "Pyro.Daemon"
 // twice in a row.  A daemon counts as alive if it is too busy ("no free workers"), rejects the
 // handshake, or disagrees with Proxy about TLS.  One success clears the suspicion.
 //
+// A host name that DNS denies counts like a timeout.  After any other failure of DNS, the probe goes
+// to the address at which the server last answered, unless Proxy has a Dial.  If the server has never
+// answered, the members that joined under this leader are suspected, and the others keep their state.
+//
 // Probes of a server whose members are all suspect back off, to about a quarter of its downtime and
 // at most 30 s.  They have their own concurrency limit, and never delay other probes.  A member
 // that joins or registers again counts as alive, so its server is probed in the next interval.
@@ -87,13 +93,17 @@ type Prober struct {
 	// concurrently, and may be nil.
 	OnCertificate func(server python.URI, expires time.Time)
 
+	// OnUnchecked is called after each probe with the reason why this node could not make it, or with
+	// nil.  It is called concurrently, and may be nil.
+	OnUnchecked func(server python.URI, cause error)
+
 	probe func(ctx context.Context, uri python.URI, objects []string) (confirmation, error) // for tests
 	list  func(ctx context.Context, daemon python.URI) ([]string, error)                    // for tests
 }
 
 // Run probes while the node is the leader, until ctx ends, and returns ctx's cause.
 func (p *Prober) Run(ctx context.Context) error {
-	r := proberRun{Prober: *p}
+	r := proberRun{Prober: *p, followed: time.Now()}
 	client := newProbeClient(r.Proxy)
 	defer client.kept.close()
 	r.setDefaults(client)
@@ -118,6 +128,9 @@ type proberRun struct {
 
 	mu      sync.Mutex         // guards what follows, and the servers
 	servers map[string]*target // keyed by host:port; nil when not leading
+
+	followed  time.Time // when this node was last seen not to lead
+	inherited uint64    // members that joined up to this revision did so under an earlier leader
 }
 
 // target is a server that hosts members of groups.
@@ -133,6 +146,10 @@ type target struct {
 	reason  string         // error of the last unanswered probe
 	listing time.Time      // when to ask for the list of objects
 	due     time.Time      // when to probe, if it is down
+
+	hasAnswered bool           // it has answered this leader
+	address     netip.AddrPort // where it last answered; invalid if unknown
+	unreached   int            // probes that found no usable address, before its first answer
 }
 
 // targetMember is one incarnation of a member, as the registry has it.
@@ -168,6 +185,7 @@ func (r *proberRun) forget() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.servers, r.revision, r.outage = nil, 0, false
+	r.followed = time.Now()
 }
 
 // round probes each server that is due.  The probes are spread evenly over the interval, in random
@@ -213,6 +231,9 @@ func (r *proberRun) refresh(ctx context.Context) error {
 	defer r.mu.Unlock()
 	if r.servers != nil && v.Revision() == r.revision {
 		return nil
+	}
+	if r.servers == nil {
+		r.inherited = lastJoinBefore(v, r.followed)
 	}
 	servers := make(map[string]*target, len(r.servers))
 	for g := range v.Groups("") {
@@ -369,21 +390,18 @@ func (r *proberRun) examine(ctx context.Context, s *target) []fsm.Verdict {
 	isListDue := wasDown || !time.Now().Before(s.listing)
 	r.mu.Unlock()
 
-	began := time.Now()
-	probing, cancel := context.WithTimeout(ctx, r.Timeout)
-	defer cancel()
-	answer, err := r.probe(probing, asked.uri, objectsOf(members))
+	o := r.probeServer(ctx, s, asked.uri, objectsOf(members))
 	if ctx.Err() != nil {
 		return nil
 	}
-	result := classifyProbe(err)
-	if result == probeNoAnswer && time.Since(began) > r.Timeout+r.Timeout/10 {
-		result = probeInconclusive // this process was paused, and may have missed the answer
-	}
-	r.recordResult(s, result, err)
+	r.recordResult(s, o)
+	r.reportUnchecked(s, o)
 
+	answer, result, err := o.answer, o.result, o.err
 	switch result {
-	case probeInconclusive, probeNoAnswer:
+	case probeInconclusive:
+		return r.judgeUnchecked(s, members, err)
+	case probeNoAnswer:
 		return nil
 	case probeRefused:
 		return verdictsOn(members, fsm.Suspect, err.Error())
@@ -395,7 +413,7 @@ func (r *proberRun) examine(ctx context.Context, s *target) []fsm.Verdict {
 	// Ask for the list only if the server accepted this connection.  Otherwise it would refuse the
 	// next one too.
 	if len(members) > 1 && (isListDue || isNews) && (err == nil || result == probeMissing) {
-		if verdicts, ok := r.examineAll(ctx, s, members); ok {
+		if verdicts, ok := r.examineAll(tcpdial.WithAddress(ctx, o.via), s, members); ok {
 			return verdicts
 		}
 	}
@@ -418,22 +436,35 @@ func objectsOf(members []targetMember) []string {
 	return slices.Compact(objects)
 }
 
-// recordResult updates a server's failure count and backoff.
-func (r *proberRun) recordResult(s *target, result probeResult, err error) {
+// recordResult updates a server's failure count, address and backoff.
+func (r *proberRun) recordResult(s *target, o probeOutcome) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	switch result {
+	s.rememberAddress(o)
+	switch o.result {
 	case probeInconclusive:
 	case probeNoAnswer:
 		s.silent++
-		s.reason = err.Error()
+		s.reason = o.err.Error()
 	default:
 		s.silent = 0
 	}
-	if s.down && result != probeAlive {
+	if s.down && o.result != probeAlive {
 		now := time.Now()
 		s.due = now.Add(r.pause(now.Sub(s.since)))
 	}
+}
+
+// reportUnchecked calls OnUnchecked.
+func (r *proberRun) reportUnchecked(s *target, o probeOutcome) {
+	if r.OnUnchecked == nil || o.isLate {
+		return
+	}
+	var cause error
+	if o.result == probeInconclusive {
+		cause = o.err
+	}
+	r.OnUnchecked(s.uri, cause)
 }
 
 // examineAll asks a server for its list of objects.  ok is false if that fails.

@@ -30,6 +30,7 @@ const (
 	MemberHung          = "member_hung"
 	MemberSlow          = "member_slow"
 	MemberUnready       = "member_unready"
+	MemberUnchecked     = "member_unchecked"
 	MemberDrained       = "member_drained"
 	ReplicasDown        = "replicas_down"
 	ReplicatedDown      = "replicated_down"
@@ -99,6 +100,7 @@ var Kinds = []Kind{
 	{ReplicatedError, "PyroReplicatedObjectStuck"},
 	{EventsWaiting, "PyroReplicatedObjectStuck"},
 	{TablesNearLimit, "PyroReplicatedStateLarge"},
+	{MemberUnchecked, "PyroMembersUnchecked"},
 	{MemberUnready, "PyroMembersSuspect"},
 	{MemberFailing, "PyroMemberDegraded"},
 	{MemberHung, "PyroMemberDegraded"},

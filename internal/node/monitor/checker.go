@@ -22,6 +22,7 @@ type checker struct {
 	ended           *endedGroups
 	crashes         crashes
 	expiring        *expiringServers
+	unchecked       *uncheckedServers
 	replicatedCalls memberstats.Table
 	partlyCounted   map[string]bool // groups in which many members send no reports, as of this round
 
@@ -51,6 +52,7 @@ func (c *checker) check(ctx context.Context) []naming.Condition {
 	if stats.State == "leader" {
 		c.checkClocks(v)
 		c.checkGroups(v)
+		c.checkUnchecked(v)
 		c.checkServices(v)
 		c.checkMembers(v)
 		c.checkReplicas(v)

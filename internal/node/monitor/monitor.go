@@ -81,6 +81,7 @@ type Monitor struct {
 	formation atomic.Pointer[cluster.Formation]
 	ended     endedGroups
 	expiring  expiringServers
+	unchecked uncheckedServers
 }
 
 // round is the result of all checks.
@@ -103,7 +104,7 @@ func (m *Monitor) Run(ctx context.Context, n Node) {
 	var probing sync.WaitGroup
 	defer probing.Wait()
 	probing.Go(func() { m.probeJoin(ctx, n) })
-	c := &checker{Options: m.opts, node: n, started: time.Now(), ended: &m.ended, expiring: &m.expiring}
+	c := &checker{Options: m.opts, node: n, started: time.Now(), ended: &m.ended, expiring: &m.expiring, unchecked: &m.unchecked}
 	c.ages.InProgress = m.opts.InProgress
 	c.Name = cmp.Or(c.Name, n.ID())
 	m.latest.Store(&round{n, c.Name, time.Now(), nil})

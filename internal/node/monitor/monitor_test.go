@@ -273,9 +273,13 @@ func TestConditions(t *testing.T) {
 		"a member's old certificate":     {memberExpiring(10), diagnosis.MemberCertificateExpiring, 0, "PYRO:a@h:1 of shop expires in 9 days"},
 		"a member's expired certificate": {memberExpiring(-1), diagnosis.MemberCertificateExpired, 0, "PYRO:a@h:1 of shop has expired"},
 		"a member's new certificate":     {memberExpiring(20), "", 0, ""},
-		"a hung service":                 {service(memberstats.Hung), diagnosis.ServiceHung, 0, `"pyro-cluster ns members 'a shop'"`},
-		"an overloaded service":          {service(memberstats.Overloaded), diagnosis.ServiceOverloaded, 0, "a shop is overloaded"},
-		"a failing service":              {beginsToFail(shop, outcomes.Denial("webshop")), diagnosis.ServiceRaising, 5 * time.Second, `most often with PermissionError, for "webshop"`},
+		"a member cannot be checked": {func(n *fakeNode) {
+			n.join("shop")
+			n.eachSecond = func(m *Monitor) { m.CouldNotCheck(python.URI{Host: "h", Port: 1}, errors.New("DNS fails")) }
+		}, diagnosis.MemberUnchecked, uncheckedGrace, "PYRO:a@h:1 of shop cannot be checked, and may be dead: DNS fails"},
+		"a hung service":        {service(memberstats.Hung), diagnosis.ServiceHung, 0, `"pyro-cluster ns members 'a shop'"`},
+		"an overloaded service": {service(memberstats.Overloaded), diagnosis.ServiceOverloaded, 0, "a shop is overloaded"},
+		"a failing service":     {beginsToFail(shop, outcomes.Denial("webshop")), diagnosis.ServiceRaising, 5 * time.Second, `most often with PermissionError, for "webshop"`},
 		"failures beside stock servers": {func(n *fakeNode) {
 			beginsToFail(shop, outcomes.Denial("webshop"))(n)
 			n.opts.Services = func() []memberstats.Verdict { return []memberstats.Verdict{{Object: "shop", IsPartlyCounted: true}} }

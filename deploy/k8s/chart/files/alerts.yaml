@@ -355,6 +355,14 @@ groups:
           summary: "a member of {{ $labels.object }} fails, hangs or is slow"
           description: '"pyro-cluster ns members OBJECT" shows which, with its latest error. Restart it, or take it out of service with "ns drain".'
 
+      - alert: PyroMembersUnchecked
+        expr: max by (job, cluster, namespace, pyro_cluster) (pyro_problems{job="pyro-cluster", condition="member_unchecked"}) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "the leader cannot check some members, so it would not replace a dead one"
+          description: '"pyro-cluster status" shows the error. Check DNS, and the open files and ports of the leader.'
+
       - alert: PyroSubscriptionStuck
         expr: max by (job, cluster, namespace, pyro_cluster, topic, subscription) (pyro_problems{job="pyro-cluster", condition="subscription_stuck"}) > 0
         for: 2m
