@@ -47,7 +47,7 @@ func dialRaw(t testing.TB, d *Daemon) *rawClient {
 func connectRaw(t testing.TB, d *Daemon, object string) *rawClient {
 	t.Helper()
 	c := dialRaw(t, d)
-	c.send(wire.Header{Type: wire.MsgConnect, Serializer: 4}, Annotations{wire.AnnotationAbilities: wire.NoAbilities}, c.value(4, map[string]any{"handshake": "hello", "object": object}))
+	c.send(wire.Header{Type: wire.MsgConnect, Serializer: 4}, Annotations{wire.AnnotationAbilities: {0}}, c.value(4, map[string]any{"handshake": "hello", "object": object}))
 	if m := c.receive(); m.Type != wire.MsgConnectOK {
 		t.Fatalf("handshake: got type %d: %q", m.Type, m.Payload)
 	}
@@ -287,7 +287,7 @@ func TestConnectOK(t *testing.T) {
 			}
 			c.expectOpen()
 			c = dialRaw(t, d)
-			c.send(wire.Header{Type: wire.MsgConnect, Serializer: s.ID()}, Annotations{wire.AnnotationAbilities: wire.NoAbilities}, c.value(s.ID(), map[string]any{"handshake": "hello", "object": "account"}))
+			c.send(wire.Header{Type: wire.MsgConnect, Serializer: s.ID()}, Annotations{wire.AnnotationAbilities: {0}}, c.value(s.ID(), map[string]any{"handshake": "hello", "object": "account"}))
 			m = c.receive()
 			if data, ok := m.Annotation(wire.AnnotationContracts); !ok || string(data) != "echo=2\nping=1\n" || m.HasAbility(wire.AbilityMux) {
 				t.Errorf("contracts: got %q, %v", data, ok)

@@ -25,6 +25,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/once"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callid"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/errcode"
 	"github.com/pyro-cluster/pyro-cluster/internal/sys/tcpdial"
 )
 
@@ -46,6 +47,8 @@ type Conn struct {
 
 	socket     syscall.RawConn // nil unless the connection is TCP
 	unanswered atomic.Int64    // requests sent whose replies have not been read
+
+	drainNotice atomic.Pointer[time.Time] // when the latest notice arrived; nil if there was none
 }
 
 // Dial connects to an object that speaks the protocol of Pyro5.  Of opts it uses Dial, TLS,
@@ -108,7 +111,7 @@ func (c *Conn) handshake(data any) error {
 		return err
 	}
 	// Servers of this project tell their contracts only to a client that sends its abilities.
-	annotations := map[string][]byte{annotationForwarded: nil, wire.AnnotationAbilities: wire.NoAbilities}
+	annotations := map[string][]byte{annotationForwarded: nil, wire.AnnotationAbilities: {wire.AbilityDrainNotices}}
 	out, err := wire.AppendMessage(nil, wire.Header{Type: wire.MsgConnect, Serializer: s.ID()}, annotations, payload)
 	if err != nil {
 		return err
@@ -125,7 +128,7 @@ func (c *Conn) handshake(data any) error {
 	case err != nil:
 		return err
 	case m.Type == wire.MsgConnectFail:
-		return fmt.Errorf("the server refuses: %v", answer)
+		return refusal(fmt.Sprint(answer))
 	case m.Type != wire.MsgConnectOK:
 		return wire.ErrMessageType(m.Type, "2,3")
 	}
@@ -140,6 +143,14 @@ func (c *Conn) handshake(data any) error {
 	c.meta.Methods, c.meta.Oneway, c.meta.Attrs, err = dial.ParseMetadata(dict["meta"])
 	return err
 }
+
+// refusal is the reason for which a server has refused the handshake.
+type refusal string
+
+func (r refusal) Error() string { return "the server refuses: " + string(r) }
+
+// RefusalCode marks the error as the server's own answer.
+func (r refusal) RefusalCode() errcode.Code { return errcode.OfReason(string(r)) }
 
 // Metadata returns what the object offers.
 func (c *Conn) Metadata() core.Metadata { return c.meta }
@@ -203,9 +214,9 @@ func (c *Conn) appendRequest(out []byte, r *Request) ([]byte, error) {
 	return append(out[:0], afterArgument...), nil
 }
 
-// Wait waits until the server has sent something, or the connection has ended.
+// Wait waits until the server has begun a reply, or the connection has ended.
 func (c *Conn) Wait() error {
-	if _, err := c.wire.In.Peek(1); err != nil {
+	if err := c.skipDrainNotices(); err != nil {
 		return fmt.Errorf("pipeline: receive: %w", err)
 	}
 	return nil
@@ -249,6 +260,9 @@ func (c *Conn) received() {
 
 // readReply returns the next reply, uncompressed, in memory of its own.
 func (c *Conn) readReply() ([]byte, error) {
+	if err := c.skipDrainNotices(); err != nil {
+		return nil, err
+	}
 	head, err := c.wire.In.Peek(wire.HeaderBytes)
 	if err != nil {
 		return nil, err

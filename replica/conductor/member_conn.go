@@ -6,12 +6,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/sys/tcpdial"
 )
 
 const (
@@ -60,6 +63,8 @@ type memberConn struct {
 	uri      python.URI
 	fence    *fence
 	conn     *pipeline.Conn
+	opts     core.ProxyOptions     // the options of a health check
+	address  netip.AddrPort        // the remote address of conn
 	inflight chan job              // the unanswered requests; size maxInflight
 	closedBy atomic.Pointer[error] // why this node has closed the connection; nil unless it has
 	release  func() bool
@@ -84,6 +89,8 @@ func (f *fence) dialOffering(ctx context.Context, m endpoint, term uint64, offer
 	if handshake := m.kind().handshake(term, offers); handshake != nil {
 		opts.Handshake = handshake
 	}
+	dials := tcpdial.NewRecorder(opts.Dial)
+	opts.Dial = dials.Dial
 	dialing, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	conn, err := pipeline.Dial(dialing, uri, opts)
@@ -91,10 +98,27 @@ func (f *fence) dialOffering(ctx context.Context, m endpoint, term uint64, offer
 		return nil, err
 	}
 	l := &memberConn{ctx: ctx, uri: uri, fence: f, conn: conn, inflight: make(chan job, maxInflight), ended: make(chan struct{})}
+	l.address = dials.Address()
+	l.opts = opts
+	if handshake := m.kind().handshake(term, nil); handshake != nil {
+		l.opts.Handshake = handshake // A health check makes no offers.
+	}
 	l.receiver.Go(l.receive)
 	// Close the connection when ctx ends, to unblock a write to a hung member.
 	l.release = context.AfterFunc(ctx, func() { l.disconnect(context.Cause(ctx)) })
 	return l, nil
+}
+
+// connectAgain opens a second connection to the same address, and closes it.  It does not resolve the
+// member's name, because DNS may have failed, or may lead to another server by now.
+func (l *memberConn) connectAgain(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(tcpdial.WithAddress(ctx, l.address), dialTimeout)
+	defer cancel()
+	conn, err := pipeline.Dial(ctx, l.uri, l.opts)
+	if err == nil {
+		conn.Close()
+	}
+	return err
 }
 
 // errConnEnded is wrapped by the errors of a connection that has broken, or that this node has closed.

@@ -288,7 +288,11 @@ func (p *primary) status() *Status {
 		}
 	}
 	for _, m := range p.members {
-		s.Members = append(s.Members, m.statusLocked())
+		member := m.statusLocked()
+		if member.Primary && p.running != nil && member.Trouble == "" {
+			member.Trouble = textOf(p.running.silence)
+		}
+		s.Members = append(s.Members, member)
 	}
 	if m := cmp.Or(p.current, p.lastPrimary); m != nil {
 		s.Notes = slices.Clone(m.notes)
@@ -299,6 +303,19 @@ func (p *primary) status() *Status {
 		}
 	}
 	return s
+}
+
+// connections implements [engine].
+func (p *primary) connections() (conns []*memberConn) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, m := range p.members {
+		mayGetCalls := p.current == nil || m == p.current
+		if mayGetCalls && m.inSync {
+			conns = append(conns, m.link.memberConn)
+		}
+	}
+	return conns
 }
 
 // hasTried implements [engine].

@@ -41,6 +41,8 @@ type batch struct {
 	// previous is the commit that was in flight when the batch began.  It may have ended, or be nil.
 	previous *pendingCommit
 	skipped  *pipeline.Request // the request that the operator has skipped; guarded by primary.mu
+	// silence says why the primary seems hung, or is nil.  primary.mu guards it.
+	silence error
 	// afterReads is set if reads have run since the state was last saved.  One of them may have changed it.
 	afterReads bool
 	// needsCommit is set if the state is committed even if all calls are reads.

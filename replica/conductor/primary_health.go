@@ -2,15 +2,12 @@ package conductor
 
 import (
 	"context"
-	"errors"
-	"net"
+	"fmt"
 	"time"
-
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/sockerr"
 )
 
-// watch waits for the outcome of a batch.  It tells a slow call from a hung primary by a health
-// check: a live server accepts another connection.  failures counts the earlier attempts of the batch.
+// watch waits for the outcome of a batch, and checks the primary's health while a call is slow.
+// failures counts the earlier attempts of the batch.
 func (p *primary) watch(m *primaryMember, link *memberLink, failures int, result <-chan outcome) outcome {
 	timer := time.NewTimer(probeAfter)
 	defer timer.Stop()
@@ -20,43 +17,52 @@ func (p *primary) watch(m *primaryMember, link *memberLink, failures int, result
 	if failures == maxAttempts-1 {
 		limit = max(limit, lastAttemptTimeout)
 	}
-	checked := make(chan health, 1)
-	for heard := time.Now(); ; {
+	type check struct {
+		health health
+		err    error
+	}
+	checked := make(chan check, 1)
+	heard := time.Now() // when the primary last showed that it is alive
+	excused := heard    // the same, or when its silence last had another explanation
+	for {
 		select {
 		case o := <-result:
 			return o
 		case <-timer.C:
-			p.wg.Go(func() { checked <- p.checkHealth(ctx, m) })
-		case h := <-checked:
+			p.wg.Go(func() {
+				h, err := link.checkHealth(ctx)
+				checked <- check{h, err}
+			})
+		case c := <-checked:
 			timer.Reset(probeAfter)
 			_, age := link.running()
-			if h == responsive || age < probeAfter {
-				heard = time.Now()
-			} else if (min(time.Since(heard), age+probeAfter) >= limit || (h == unreachable && failures == 0)) && p.evictHung(m) {
+			switch {
+			case c.health == responsive, c.health == unchecked, age < probeAfter:
+				heard, excused = time.Now(), time.Now()
+			case c.health == portClosed:
+				excused = time.Now()
+			}
+			isOverdueSince := func(t time.Time) bool { return min(time.Since(t), age+probeAfter) >= limit }
+			isHostGone := c.health == unreachable && failures == 0 && age >= probeAfter
+			if (isOverdueSince(excused) || isHostGone) && p.evictHung(m, c.err) {
 				return outcome{err: errHung}
+			}
+			if isOverdueSince(heard) {
+				p.noteSilence(m, fmt.Errorf("%w: %v", errHung, c.err))
+			} else {
+				p.noteSilence(m, nil)
 			}
 		}
 	}
 }
 
-// health is the result of connecting to a member.
-type health int
-
-const (
-	responsive  health = iota // it has accepted or refused the connection
-	silent                    // its host answers and the process does not, as while a call holds the GIL
-	unreachable               // its host does not answer
-)
-
-func (p *primary) checkHealth(ctx context.Context, m *primaryMember) health {
-	l, err := p.fence.dial(ctx, m.endpoint, p.term)
-	switch op, _ := errors.AsType[*net.OpError](err); {
-	case err == nil:
-		l.close()
-	case op != nil && op.Op == "dial" && sockerr.IsTimeout(op), sockerr.IsUnreachable(err):
-		return unreachable
-	case errors.Is(err, context.DeadlineExceeded):
-		return silent
+// noteSilence records for the status why a primary that stays in service seems hung, or nil if it does not.
+func (p *primary) noteSilence(m *primaryMember, err error) {
+	p.mu.Lock()
+	isNews := err != nil && p.running.silence == nil
+	p.running.silence = err
+	p.mu.Unlock()
+	if isNews {
+		p.log.Warn("conductor: the primary does not answer", "object", p.object, "member", m.uri.String(), "error", err)
 	}
-	return responsive
 }

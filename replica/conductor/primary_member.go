@@ -347,7 +347,7 @@ func (p *primary) stepDown(m *primaryMember) {
 
 // evictHung takes a hung primary out of service if another member can take over, and reports
 // whether it did.
-func (p *primary) evictHung(m *primaryMember) bool {
+func (p *primary) evictHung(m *primaryMember, lastCheck error) bool {
 	p.mu.Lock()
 	ok := p.anyLocked(func(other *primaryMember) bool {
 		return other != m && other.statusLocked().canTakeOver() && !other.leaving
@@ -357,7 +357,7 @@ func (p *primary) evictHung(m *primaryMember) bool {
 	}
 	p.mu.Unlock()
 	if ok {
-		p.log.Warn("conductor: member lost", "object", p.object, "member", m.uri.String(), "error", errHung)
+		p.log.Warn("conductor: member lost", "object", p.object, "member", m.uri.String(), "error", errHung, "check", lastCheck)
 	}
 	return ok
 }

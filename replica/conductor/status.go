@@ -76,7 +76,7 @@ type BlockedCall struct {
 }
 
 // MemberStatus is the status of one member of a replicated object.  InStep reports whether it is in
-// sync, and Trouble is the error if it is not.
+// sync, and Trouble is the error if it is not.  A member that is in sync has Trouble if it may be hung.
 type MemberStatus struct {
 	URI     string    `json:"uri"`
 	InStep  bool      `json:"in_step"`
@@ -87,6 +87,16 @@ type MemberStatus struct {
 	Loading bool      `json:"loading,omitempty"` // the member is out of sync, and busy taking the state
 	// Lagging reports that a standby is out of sync because it does not keep up with the changes.
 	Lagging bool `json:"lagging,omitempty"`
+}
+
+// HungPrimary returns the primary if it fails its health checks and stays in service, as it does
+// without a standby.  It may be frozen, or be running a call that holds the GIL.
+func (s *Status) HungPrimary() (primary MemberStatus, ok bool) {
+	i := slices.IndexFunc(s.Members, func(m MemberStatus) bool { return m.Primary && m.InStep && m.Trouble != "" })
+	if i < 0 {
+		return MemberStatus{}, false
+	}
+	return s.Members[i], true
 }
 
 // canTakeOver reports whether the member has accepted a state and answers, even if it has to catch up first.

@@ -30,12 +30,10 @@ const (
 	AbilityDrainNotices = 1 << 3
 )
 
-// The values of annotation PCAB that this program sends.  NoAbilities is for a connection that is
-// not multiplexed.
+// The values of annotation PCAB for a multiplexed connection.
 var (
 	PackedAbilities = []byte{AbilityMux | AbilityKeepalive | AbilityPacked}
 	MuxAbilities    = []byte{AbilityMux | AbilityKeepalive}
-	NoAbilities     = []byte{0}
 )
 
 // HasAbility reports whether annotation PCAB of the message has an ability.
