@@ -39,6 +39,18 @@ func (c *active) isHungLocked(j job, age time.Duration) bool {
 	return age > hungAfter && !c.isAwaitedLocked(j)
 }
 
+// connections implements [engine].
+func (c *active) connections() (conns []*memberConn) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, m := range c.members {
+		if m.inSync && m.conn != nil {
+			conns = append(conns, m.conn)
+		}
+	}
+	return conns
+}
+
 // hasTried implements [engine].
 func (c *active) hasTried(uri string) bool {
 	c.mu.Lock()

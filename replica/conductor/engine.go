@@ -24,6 +24,8 @@ type engine interface {
 	// itself.
 	answer(ctx context.Context, q *leaderRequest) ([]byte, error)
 	status() *Status
+	// connections returns the connections to the members that are in sync, and may get calls.
+	connections() []*memberConn
 	// hasTried reports whether the first resync of a member has succeeded, has failed, or hangs.
 	hasTried(uri string) bool
 	// setMembers replaces the members.  Those that stay are not disturbed; the same URI with another

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
@@ -54,6 +55,11 @@ func (s *Service) betterLeader(ctx context.Context) (node, object string) {
 			down = append(down, o.Object)
 		}
 	}
+	began := time.Now()
+	hung := failing(served, func(object string) error { return s.checkMembers(ctx, object) })
+	served = slices.DeleteFunc(served, func(o string) bool { return slices.Contains(hung, o) })
+	down = append(down, hung...)
+
 	cutOff := failing(down, func(object string) error { return s.reach(ctx, object) })
 	if len(cutOff) == 0 {
 		return "", ""
@@ -61,7 +67,12 @@ func (s *Service) betterLeader(ctx context.Context) (node, object string) {
 	for _, n := range s.cluster.LocalView().Nodes() {
 		ask := func(object string) error { return s.reachFrom(ctx, n, object) }
 		missed := failing(cutOff, ask)
-		if i := slices.IndexFunc(cutOff, func(o string) bool { return !slices.Contains(missed, o) }); i >= 0 {
+		isBetter := func(o string) bool {
+			// A server that is busy with a call may have finished it just in time for the follower.
+			wasOnlyBusy := slices.Contains(hung, o) && !s.isWaiting(o, time.Since(began))
+			return !slices.Contains(missed, o) && !wasOnlyBusy
+		}
+		if i := slices.IndexFunc(cutOff, isBetter); i >= 0 {
 			others := slices.DeleteFunc(slices.Concat(served, down), func(o string) bool { return slices.Contains(cutOff, o) })
 			if len(failing(others, ask)) == 0 {
 				return n.ID, cutOff[i]
@@ -69,6 +80,54 @@ func (s *Service) betterLeader(ctx context.Context) (node, object string) {
 		}
 	}
 	return "", ""
+}
+
+// checkMembers returns an error if the members that get an object's calls have long owed their replies,
+// and fail a health check.  They stay in sync for as long as their connections are open, so only this
+// check shows that the leader may be cut off.
+func (s *Service) checkMembers(ctx context.Context, object string) error {
+	if !s.isWaiting(object, reachInterval) {
+		return nil
+	}
+	var isExcused atomic.Bool
+	var checks sync.WaitGroup
+	for _, l := range s.connectionsOf(object) {
+		checks.Go(func() {
+			// A closed port is no excuse here.  If the member drains, no follower reaches it either.
+			if h, _ := l.checkHealth(ctx); h == responsive || h == unchecked {
+				isExcused.Store(true)
+			}
+		})
+	}
+	checks.Wait()
+	if isExcused.Load() {
+		return nil
+	}
+	return errHung
+}
+
+// isWaiting reports whether each member that gets an object's calls has owed a reply for at least that long.
+func (s *Service) isWaiting(object string, atLeast time.Duration) bool {
+	isPrompt := func(l *memberConn) bool {
+		_, age := l.running()
+		return age < atLeast
+	}
+	conns := s.connectionsOf(object)
+	return len(conns) > 0 && !slices.ContainsFunc(conns, isPrompt)
+}
+
+// connectionsOf returns [engine.connections] of an object.
+func (s *Service) connectionsOf(object string) []*memberConn {
+	s.mu.Lock()
+	v := s.supervisors[object]
+	s.mu.Unlock()
+	if v == nil {
+		return nil
+	}
+	if e := v.engineNow(); e != nil {
+		return e.connections()
+	}
+	return nil
 }
 
 // failing checks objects concurrently, and returns those that fail.
