@@ -200,7 +200,9 @@ func (p Program) status(cmd *cobra.Command, method string, args ...any) error {
 			}
 			fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%s\n", m.URI, state, m.Since.Format(time.RFC3339), m.Behind, errtext.Plain(m.Trouble))
 		}
-		if b := s.Blocked; b != nil {
+		if primary, isHung := s.HungPrimary(); isHung {
+			fmt.Fprintf(w, "the primary %s seems hung: restart it if it is frozen.  If a call keeps it busy, \"pyro-cluster replicate skip %s\" drops that call\n", primary.URI, shellword.Quote(s.Object))
+		} else if b := s.Blocked; b != nil {
 			fmt.Fprintf(w, "a call of %s has blocked the object since %s: \"pyro-cluster replicate skip %s\" drops it\n", b.Method, b.Since.Format(time.RFC3339), shellword.Quote(s.Object))
 		}
 		if e := s.Waiting; e != nil {

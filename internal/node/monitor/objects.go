@@ -235,5 +235,23 @@ func (c *checker) checkReplicated() {
 		} else if !slices.ContainsFunc(inSync, func(m conductor.MemberStatus) bool { return m.Behind == 0 }) {
 			c.reportAfter(callGrace, o.Answered, unanswered)
 		}
+		c.blameSilentPrimary(&o)
+	}
+}
+
+// blameSilentPrimary rewords the conditions that would blame a call, if the primary fails its health
+// checks too.  A call that holds the GIL looks the same, so the advice covers both.
+func (c *checker) blameSilentPrimary(o *conductor.Status) {
+	primary, isHung := o.HungPrimary()
+	if !isHung {
+		return
+	}
+	for j, x := range c.found {
+		if x.Object != o.Object || (x.Kind != diagnosis.ReplicatedStalled && x.Kind != diagnosis.ServiceHung) {
+			continue
+		}
+		c.found[j].What = fmt.Sprintf("The primary %.200s of the replicated object %s seems hung: %.300s", primary.URI, o.Object, errtext.Plain(primary.Trouble))
+		c.found[j].Do = fmt.Sprintf(`Check that server and the network to it, and restart it if it is frozen.  If a call keeps it busy, "pyro-cluster replicate skip %s" drops that call`,
+			shellword.Quote(o.Object))
 	}
 }

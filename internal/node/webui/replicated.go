@@ -12,6 +12,9 @@ func summarize(objects []conductor.Status) map[string]console.ReplicatedStatus {
 	all := make(map[string]console.ReplicatedStatus, len(objects))
 	for _, o := range objects {
 		s := console.ReplicatedStatus{Members: len(o.Members), Error: fmt.Sprintf("%.300s", o.Trouble)}
+		if primary, isHung := o.HungPrimary(); isHung && o.Blocked != nil && s.Error == "" {
+			s.Error = fmt.Sprintf("the primary %.200s seems hung", primary.URI)
+		}
 		if o.Blocked != nil && s.Error == "" {
 			s.Error = fmt.Sprintf("a call of %.100s has blocked the others for over %v", o.Blocked.Method, conductor.BlockedAfter)
 		}
