@@ -86,49 +86,6 @@ func (p *Proxy) suspect(r *replica) {
 	p.probe(r)
 }
 
-// guard is the keepalive for a call on a connection that is not multiplexed, and so cannot carry a
-// PING.  Unless r has answered recently, guard pings it over the proxy's own connection, and
-// cancels the returned context if that gets no response.  A refusal is a response: the member may
-// be draining, or admit only the credentials of the router's clients.
-//
-// A oneway call that blocks gets more time, because the earlier ones would be lost with the
-// connection.
-func (p *Proxy) guard(ctx context.Context, r *replica, oneway bool) (_ context.Context, stop func()) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	pause := p.opts.SilenceTimeout / 2
-	var look func()
-	look = func() {
-		if ctx.Err() != nil {
-			return
-		}
-		r.mu.Lock()
-		heard := r.heard()
-		r.mu.Unlock()
-		if p.now()-heard >= int64(pause) {
-			ask, done := context.WithTimeout(ctx, pause)
-			err := r.endpoint.Ping(ask)
-			done()
-			switch {
-			case p.passesHealthCheck(err):
-				r.readmit(p.now())
-			case isSilence(err):
-				cancel(core.ErrSilent)
-				return
-			}
-		}
-		time.AfterFunc(pause, look)
-	}
-	first := pause
-	if oneway {
-		first += stuckAfter
-	}
-	timer := time.AfterFunc(first, look)
-	return ctx, func() {
-		timer.Stop()
-		cancel(nil)
-	}
-}
-
 // passesHealthCheck reports whether a member whose PING ended with err can take calls.  An
 // overloaded member passes.  So does a member that denies access to a router, because the router's
 // PING lacks its clients' credentials.

@@ -13,6 +13,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/protocol/errcode"
 	"github.com/pyro-cluster/pyro-cluster/internal/sys/sockerr"
+	"github.com/pyro-cluster/pyro-cluster/internal/sys/tcpdial"
 )
 
 // Router is a server-side load balancer for clients that know nothing of groups, such as stock
@@ -43,6 +44,7 @@ type Router struct {
 type routed struct {
 	*Proxy
 	clients int // guarded by Router.mu
+	pingers pingers
 }
 
 // NewRouter returns a router to the groups that r knows.
@@ -121,6 +123,7 @@ func (r *Router) leave(g *routed) {
 	}
 	r.mu.Unlock()
 	if last {
+		g.pingers.close()
 		g.Close()
 	}
 }
@@ -130,10 +133,11 @@ type session struct {
 	router  *Router
 	group   *routed
 	visitor *core.Visitor
-	member  *replica    // the client's current member; nil before the first
-	proxy   *core.Proxy // proxy for member; nil if not connected
-	pin     core.Pinned // contracts of proxy
-	former  *core.Proxy // proxy for the last member that left with open item streams, or nil
+	member  *replica          // the client's current member; nil before the first
+	proxy   *core.Proxy       // proxy for member; nil if not connected
+	dials   *tcpdial.Recorder // the dialer of proxy
+	pin     core.Pinned       // contracts of proxy
+	former  *core.Proxy       // proxy for the last member that left with open item streams, or nil
 }
 
 // Forward implements core.Forwarder.
@@ -273,11 +277,14 @@ func (s *session) connect(ctx context.Context, to *replica, timeout time.Duratio
 		s.member = to
 	}
 	if s.proxy == nil {
-		p, err := s.visitor.Connect(core.WithConnectTimeout(ctx, timeout), to.uri, s.group.opts.Proxy)
+		opts := s.group.opts.Proxy
+		dials := tcpdial.NewRecorder(opts.Dial)
+		opts.Dial = dials.Dial
+		p, err := s.visitor.Connect(core.WithConnectTimeout(ctx, timeout), to.uri, opts)
 		if err != nil {
 			return err
 		}
-		s.proxy = p
+		s.proxy, s.dials = p, dials
 		to.connected.Store(s.group.now())
 	}
 	s.pin = s.proxy.Pin()
@@ -288,7 +295,7 @@ func (s *session) connect(ctx context.Context, to *replica, timeout time.Duratio
 func (s *session) send(ctx context.Context, r *core.Forwarded) error {
 	if s.visitor.AnswersPing() {
 		var stop func()
-		ctx, stop = s.group.guard(ctx, s.member, r.IsOneway())
+		ctx, stop = s.guard(ctx, r.IsOneway())
 		defer stop()
 	}
 	if r.IsBound() { // never retried, so no contract applies
