@@ -11,6 +11,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/protocol/errcode"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/evidence"
+	"github.com/pyro-cluster/pyro-cluster/internal/sys/tcpdial"
 )
 
 const (
@@ -25,10 +27,11 @@ const (
 
 // fence lets a node call a callback only while it holds the lease.
 type fence struct {
-	until     atomic.Pointer[time.Time] // expiry of the lease; nil before the first one
-	inflight  atomic.Int32              // running calls; while there is one, writes need the lease
-	accepts   atomic.Bool               // the callback's port has accepted the latest connection
-	hasRaised atomic.Bool               // a call has raised since the last checkConnection
+	until       atomic.Pointer[time.Time] // expiry of the lease; nil before the first one
+	inflight    atomic.Int32              // running calls; while there is one, writes need the lease
+	accepts     atomic.Bool               // the callback's port has accepted the latest connection
+	isUnchecked atomic.Bool               // the latest connection has failed for a reason that may be this node's own
+	hasRaised   atomic.Bool               // a call has raised since the last checkConnection
 }
 
 // newProxy returns the proxy for a callback. Each of its connections carries one call at a time, and
@@ -94,18 +97,41 @@ func (f *fence) lease(at time.Time) {
 // callback by now.
 func (f *fence) fenced(dial func(context.Context, string, string) (net.Conn, error)) func(context.Context, string, string) (net.Conn, error) {
 	if dial == nil {
-		dial = new(net.Dialer).DialContext
+		dial = tcpdial.Sequential
 	}
+	dials := tcpdial.NewRecorder(dial)
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		ctx, cancel := context.WithTimeout(ctx, connectTimeout) // The handshake may get more time.
 		defer cancel()
-		conn, err := dial(ctx, network, address)
+		conn, err := dials.Dial(ctx, network, address)
 		f.accepts.Store(err == nil)
+		f.isUnchecked.Store(mayBeOwnFault(ctx, dials, address, err))
 		if err != nil {
 			return nil, err
 		}
 		return &fencedConn{Conn: conn, fence: f}, nil
 	}
+}
+
+// mayBeOwnFault reports whether a dial has failed in a way that says nothing about the callback.
+//
+// DNS may fail for all names, or only for the name of a program that has ended.  So after such a
+// failure the callback counts as gone if its last address accepts no connection.  No event goes to that
+// address, because another subscriber may have it by now.
+func mayBeOwnFault(ctx context.Context, dials *tcpdial.Recorder, name string, err error) bool {
+	if evidence.Of(err) != evidence.Unresolved {
+		return evidence.Of(err) == evidence.NotTried
+	}
+	last := dials.Address()
+	if !last.IsValid() || ctx.Err() != nil {
+		return true
+	}
+	conn, err := dials.Dial(tcpdial.WithAddress(ctx, last), "tcp", name)
+	if err == nil {
+		conn.Close()
+		return true
+	}
+	return evidence.Of(err) == evidence.NotTried || evidence.Of(err) == evidence.Unresolved
 }
 
 type fencedConn struct {

@@ -192,7 +192,7 @@ func (w *worker) record(err error) (again, delivered bool) {
 	if errors.Is(err, errFenced) { // This node's lease has expired, which says nothing about the callback.
 		return true, false
 	}
-	if w.isBusy(err) {
+	if w.isBusy(err) || w.isUnchecked.Load() {
 		w.failingSince = time.Time{}
 		return true, false
 	}
