@@ -30,7 +30,7 @@ chromium:
 
 ##@ Slower tests: the stages of .ci/run and of "make before-release"
 
-STAGES = test-race test-long test-faults test-power test-stopping test-gray test-events test-security test-proxy test-stalls api released-guides test-upgrade test-million \
+STAGES = test-race test-long test-faults test-power test-stopping test-gray test-events test-security test-liveness test-proxy test-stalls api released-guides test-upgrade test-million \
   test-modes test-slow-path test-pythons test-applications test-postgres test-examples test-suites test-java test-page \
   test-localhost6 test-machines test-tools test-install test-deb lint-workflows cross test-macos test-windows
 
@@ -121,6 +121,11 @@ test-security: build venv security-service ## each procedure of docs/security.md
 	  $(PYTEST) -n 3 --stacks-after=0 python/tests/security $(SECURITY)
 
 # Each test creates its own namespaces.  They mostly wait, so twelve run at a time.
+.PHONY: test-liveness
+test-liveness: build venv ## each component that watches a server, with each way in which a connection can fail, in simulated time
+	scripts/in-memory.sh env $(GO) test $(TESTFLAGS) -timeout 20m -run TestLiveness ./internal/e2e/simulation -simulate.liveness
+	$(PYTEST) -n 2 -m 'long or not long' python/tests/simulation/test_liveness.py
+
 .PHONY: test-proxy
 test-proxy: build venv ## servers behind HAProxy that are killed, frozen and stopped, and DNS that fails, Linux with iproute2 (PROXIES='-k freeze -rP')
 	@PATH="$$PATH:/usr/sbin"; command -v haproxy >/dev/null && command -v dnsmasq >/dev/null || scripts/need-packages.sh haproxy dnsmasq-base

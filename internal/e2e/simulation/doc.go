@@ -29,10 +29,11 @@
 // otherwise wait or be refused.  Afterwards nobody may dial a removed node, and every quorum of the
 // voters must elect a leader.  TestChanges runs only these, and takes the same flags.
 //
-// Four further tests use the same nodes without random faults.  TestOutages crosses kinds and lengths of
+// Five further tests use the same nodes without random faults.  TestOutages crosses kinds and lengths of
 // outages with all kinds of Go programs and jobs, and TestHandover changes the member that is active in a group.
 // TestGrowth counts what each program costs in a small fleet and in one of ten times the size.
-// TestGrayFailures counts how often clients wait for a node that is half alive.
+// TestGrayFailures counts how often clients wait for a node that is half alive.  TestLiveness crosses each
+// component that watches a server with each way in which a connection can fail.
 //
 // # Limits
 //

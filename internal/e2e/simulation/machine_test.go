@@ -17,6 +17,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e/simulation/simdisk"
 	"github.com/pyro-cluster/pyro-cluster/internal/sys/host"
+	"github.com/pyro-cluster/pyro-cluster/internal/sys/tcpdial"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/simnet"
 	"github.com/pyro-cluster/pyro-cluster/server"
 )
@@ -41,9 +42,10 @@ type machine struct {
 
 	// testbed.control guards what follows.
 	store     cluster.LogStore
-	snapshots host.Simulated       // only its settings of snapshots
-	movedTo   string               // where the node runs if that is not ip, which it still advertises
-	configure func(*server.Config) // changes the usual configuration; may be nil
+	snapshots host.Simulated                  // only its settings of snapshots
+	movedTo   string                          // where the node runs if that is not ip, which it still advertises
+	configure func(*server.Config)            // changes the usual configuration; may be nil
+	wrapDial  func(tcpdial.Func) tcpdial.Func // puts a resolver in front of the node's sockets; may be nil
 	starts    int
 	holds     int // faults that keep the node down
 }
@@ -107,6 +109,9 @@ func (m *machine) startLocked() {
 	p, disk := &process{sockets: m.w.net.Start(ip), log: m.w.logFile}, m.disk.Mount(dir)
 	h := m.snapshots
 	h.Listen, h.Dial, h.Disk = p.sockets.Listen, p.sockets.Dial, disk
+	if m.wrapDial != nil {
+		h.Dial = m.wrapDial(h.Dial)
+	}
 	h.Now = func() time.Time { return time.Now().Add(time.Duration(m.skew.Load())) }
 	unmount := host.Mount(dir, &h)
 	config := server.Config{
