@@ -47,6 +47,7 @@ from ._errors import (
     RemoteError,
     SecurityError,
     SerializeError,
+    Unavailable,
     ValueChangedWarning,
 )
 from ._interceptor import Invocation
@@ -88,6 +89,7 @@ __all__ = [
     "Server",
     "Stream",
     "Table",
+    "Unavailable",
     "ValueChangedWarning",
     "aio",
     "atomic",

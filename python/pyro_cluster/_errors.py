@@ -104,7 +104,8 @@ class NotExecuted(CommunicationError, _CallDetails):
         object: The name of the object, or None if the error is not about one call of a proxy.
         method: The name of the method or the property, or None if the error is not about one call of a proxy.
         code: `"timeout"` if the call's time ran out, `"overloaded"` if a queue refused the call, or else the error code
-            of the last member, such as `"access_denied"`. It is None if there is no code, as after a broken connection.
+            of the last member, such as `"unavailable"` or `"access_denied"`. It is None if there is no code, as after a
+            broken connection.
         errors: The last error of each member that was tried, by `host:port`.
 
     Example:
@@ -143,6 +144,26 @@ class OutcomeUnknown(CommunicationError, _CallDetails):
             print("Nothing was ordered. Please try again.")
         except pc.OutcomeUnknown:
             print("The order may have been placed. Check your orders before you try again.")
+        ```
+    """
+
+
+@public_name
+class Unavailable(Exception):
+    """Raise this in a served method that has had no effect yet, to send its call to another member.
+
+    The call then fails over whatever its contract is, and asks at most five members. If none takes it, the caller gets
+    `NotExecuted` with the code `"unavailable"`. A call by key or in a session stays with its member, and fails in that
+    way at once. In a replicated object and in a generator's body, this is an ordinary exception.
+
+    Example:
+        ```python
+        def order(self, item: str) -> None:
+            try:
+                connection = self.pool.getconn(timeout=0.1)
+            except PoolTimeout as error:
+                raise pc.Unavailable("no database") from error
+            ...
         ```
     """
 

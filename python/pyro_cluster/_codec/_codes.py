@@ -7,6 +7,8 @@ import enum
 from Pyro5.errors import PyroError
 
 ATTRIBUTE = "_pyroErrorCode"
+UNAVAILABLE = "_pyroUnavailable"
+"""Marks the refusal that follows Unavailable. Its code is "overloaded", so that older clients ask each member once."""
 _MAY_RETURN = "_pyroMayReturn"
 
 
@@ -17,6 +19,7 @@ class Code(str, enum.Enum):
     CONTRACT_MISMATCH = "contract_mismatch"
     KEY_EXPIRED = "idempotency_key_expired"
     OVERLOADED = "overloaded"
+    UNAVAILABLE = "unavailable"
     TOO_MANY_CRASHES = "too_many_crashes"
     CUT_OFF = "cut_off"
     ACCESS_DENIED = "access_denied"
@@ -45,6 +48,8 @@ def may_return(error: BaseException) -> bool:
 
 def code_of(error: BaseException) -> str | None:
     """Return the code of a remote exception or of a refused handshake, if it has one."""
+    if vars(error).get(UNAVAILABLE) is True:
+        return Code.UNAVAILABLE
     if code := vars(error).get(ATTRIBUTE):
         return str(code)
     if not isinstance(error, PyroError):
