@@ -18,7 +18,12 @@ type backup struct {
 	reply   core.Annotations // annotations of the reply, if the caller wants them
 	sent    bool             // the attempt got beyond connecting
 	err     error
+
+	needsResult bool // its exception does not end the race
 }
+
+// wins reports whether a backup that has ended has the call's reply.
+func (b *backup) wins() bool { return b.err == nil || (isAnswered(b.err) && !b.needsResult) }
 
 // mayOverlap reports whether the request can be in flight twice.  It cannot if the caller makes
 // the attempts, or if out is no valid pointer, which the first attempt will report.
@@ -76,9 +81,12 @@ func (h *race) launch(b *backup) {
 	r.inflight.Add(1)
 	go func() {
 		b.err = h.send(b)
-		if isAnswered(b.err) {
+		switch {
+		case b.wins():
 			h.cancel(nil)
-		} else if h.ctx.Err() != context.Canceled {
+		case isAnswered(b.err):
+			p.succeeded(h.ctx, r, b.start, true)
+		case h.ctx.Err() != context.Canceled:
 			p.attemptLost(h.ctx, r, b.start, b.err)
 		}
 		p.leave(r)

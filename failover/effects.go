@@ -15,6 +15,7 @@ type effects struct {
 	crashes   []*crash   // members that died while they had the request
 	stopped   []*replica // members that closed the connection after a drain notice, or otherwise did not crash
 	witnesses []*witness
+	raised    error // the latest exception of the method that did not end the call, or nil
 }
 
 // record adds an attempt that was sent to r at the given time, and has ended with that outcome and
@@ -36,6 +37,15 @@ func (e *effects) record(p *Proxy, r *replica, sent int64, outcome core.CallOutc
 }
 
 func (e *effects) mayHaveRun() bool { return len(e.unknown) > 0 }
+
+// correct returns the error for the caller of a call that has ended with err.  A call whose method
+// has raised must not end as not executed, only because a later attempt was refused.
+func (e *effects) correct(err error) error {
+	if e.raised != nil && core.OutcomeOf(err) == core.CallNotExecuted {
+		return e.raised
+	}
+	return err
+}
 
 // outcome returns the outcome of a call that ends without a reply.
 func (e *effects) outcome() core.CallOutcome {

@@ -74,6 +74,9 @@ func (p *methodLatencies) of(method string) *latencyP95 {
 type hedgePolicy struct {
 	delay time.Duration
 	width int // maximum number of concurrent attempts at live members
+	// halfTime is when a call that still has only one attempt may be hedged in another zone.  Zero
+	// means never.
+	halfTime int64
 }
 
 // never is a delay that does not end.
@@ -99,7 +102,18 @@ func (c *call) hedgePolicy(contract expose.Contract, p95 *latencyP95) hedgePolic
 		// idempotency key makes the call run only once.
 		h.width = 3
 	}
+	h.halfTime = c.halfTime(contract)
 	return h
+}
+
+// halfTime returns when half of a read-only call's time is gone.  It returns 0 for other calls, and
+// if the proxy has no zone to leave.
+func (c *call) halfTime(contract expose.Contract) int64 {
+	if c.p.opts.Zone == "" || c.deadline.IsZero() || contract.Repeat() != expose.ReadOnly {
+		return 0
+	}
+	end := int64(c.deadline.Sub(c.p.epoch))
+	return c.begun + (end-c.begun)/2
 }
 
 // isExclusive reports whether hedging is off: the call stays with its member while that is alive.

@@ -97,18 +97,23 @@ func (h *race) supervise() {
 	h.open, h.results = []*replica{h.first}, make(chan *backup)
 	since := h.start // start of the current interval
 	after := func(d time.Duration) <-chan time.Time { return time.After(d - time.Duration(p.now()-since)) }
-	var hedge, ping, check <-chan time.Time
+	var hedge, rescue, ping, check <-chan time.Time
 	if p.opts.AttemptTimeout == 0 {
 		ping, check = after(pingAfter), after(h.interval)
 	}
 	if h.delay < h.interval || check == nil {
 		hedge = after(h.delay)
 	}
+	if h.halfTime != 0 {
+		rescue = after(max(time.Duration(h.halfTime-h.start), h.delay))
+	}
 	hasPinged := true
 	for closed := p.life.Done(); len(h.open) > 0; {
 		select {
 		case <-hedge:
 			h.hedge()
+		case <-rescue:
+			h.rescue()
 		case <-ping:
 			hasPinged = h.ping(since)
 		case <-check:
@@ -199,6 +204,22 @@ func (h *race) hedge() {
 	}
 }
 
+// rescue hedges a call that has spent half of its time on one attempt, in any zone.  The method may
+// hang at the only member of its zone, although that member answers PINGs.
+func (h *race) rescue() {
+	v, now := h.p.view.Load(), h.p.now()
+	if v == nil || h.ctx.Err() != nil || len(h.open) != 1 {
+		return
+	}
+	excluded := slices.Concat(h.tried, h.open)
+	r := h.p.draw(v, now, anyMember, h.req.name, func(c *candidate) bool {
+		return !slices.Contains(excluded, c.replica) && c.isHealthy(now) && !c.keepsFailing(h.req.name, h.first)
+	})
+	if r != nil {
+		h.launch(&backup{by: r, isHedge: true, needsResult: true})
+	}
+}
+
 // failOver tries another member, because all members with open attempts are unresponsive.
 func (h *race) failOver() {
 	h.p.refetch(h.p.now())
@@ -233,7 +254,11 @@ func (c *call) decide(h *race, a *attempt, err error) error {
 		case isBusy:
 			c.p.budget.refund(1)
 			c.noteBusy(busyMember{b.by, told, b.by.queued.Load()})
-		case !isAnswered(b.err):
+		case !b.wins():
+			if isAnswered(b.err) {
+				c.score(h.ctx, b.by, b.start, core.CallException)
+				c.raised = b.err
+			}
 			if !answered {
 				c.attempts++
 				c.tried = append(c.tried, b.by)

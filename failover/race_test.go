@@ -138,7 +138,7 @@ func TestNoHedgeUnderAnotherContract(t *testing.T) {
 	})
 }
 
-func TestHedgeLeavesZoneOnlyAfterTimeout(t *testing.T) {
+func TestHedgeLeavesZoneOnlyAfterHalfOfTheTime(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		p, near, far := inZone(t, idempotent)
@@ -150,8 +150,10 @@ func TestHedgeLeavesZoneOnlyAfterTimeout(t *testing.T) {
 		})
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
-		if err := p.Call(ctx, "get", nil); far.count(&far.calls) > 0 {
-			t.Errorf("a slow call has left its zone, and got %v", err)
+		var err error
+		took := elapsed(func() { err = p.Call(ctx, "get", nil) })
+		if err != nil || took != 1500*time.Millisecond || far.count(&far.calls) != 1 {
+			t.Errorf("got %v after %v, want the other zone's result after half of the time", err, took)
 		}
 		for range 3 {
 			pass(time.Second)
@@ -181,8 +183,8 @@ func TestHedgeLeavesZoneInWhichSomeCallsHang(t *testing.T) {
 			}
 			return failed
 		}
-		if failed := countFailures(100); failed > 1 {
-			t.Errorf("%d calls have failed, want only the first that hangs", failed)
+		if failed := countFailures(100); failed > 0 {
+			t.Errorf("%d calls have failed, want none", failed)
 		}
 
 		near.set(takes(time.Millisecond))

@@ -53,6 +53,7 @@ func (p *Proxy) try(ctx context.Context, req request) (err error) {
 			c.endNumber()
 		}
 		if err != nil {
+			err = c.correct(err)
 			p.countFailure(err)
 		}
 	}()
