@@ -46,7 +46,7 @@ class Retries:
     def __init__(self, group: Group, call: Call) -> None:
         self._group, self._call = group, call
         self._tried: list[Member] = []  # the members that have failed in this round
-        self._failed_at = 0.0
+        self._failed_at = self._chosen_at = 0.0
         self._resets = 0
         self._crashes = Crashes(group.runtime)
         self._paid = 0  # repeats that a budget has allowed
@@ -57,7 +57,8 @@ class Retries:
         group, call, error = self._group, self._call, failed.error
         self._tried.append(member)
         self._failed_at = time.monotonic()
-        if not _is_overload(error) and not isinstance(error, AttributeError):
+        is_excused = _is_overload(error) or isinstance(error, AttributeError) or self._had_little_time(attempt, error)
+        if not is_excused:
             self._blame(member, attempt, failed)
 
         was_cut_short = self._failed_at >= call.deadline and not failed.may_have_run
@@ -80,6 +81,16 @@ class Retries:
                 if attempt and not attempt.is_at_node:
                     self._warn_of_crashes()
                 await self._pause(_MAX_PAUSE * 2 ** min(self._resets - _FREE_RESETS + 1, 7))
+
+    def _had_little_time(self, attempt: Attempt | None, error: BaseException) -> bool:
+        """Report whether an attempt has only run out of the time that earlier attempts had left it."""
+        call = self._call
+        if not is_deadline(error) or self._failed_at < call.deadline:
+            return False
+        earlier = (each for each in call.attempts if attempt is None or each.sent < attempt.sent)
+        follows_another = bool(call.errors) or any(earlier)
+        began = attempt.sent if attempt else self._chosen_at
+        return follows_another and began - call.started >= PROBE_AFTER
 
     def _warn_of_crashes(self) -> None:
         """Point to max_crashes. Do so once, because a rolling restart can break the connections of many calls."""
@@ -115,6 +126,11 @@ class Retries:
 
     async def next_member(self) -> Member | None:
         """Return the member for the next attempt, or None to go on waiting for the open ones. Raise to end the call."""
+        member = await self._choose()
+        self._chosen_at = time.monotonic()
+        return member
+
+    async def _choose(self) -> Member | None:
         group, call = self._group, self._call
         while not group.runtime.closed:
             if call.attempts:
