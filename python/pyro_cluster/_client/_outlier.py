@@ -40,8 +40,8 @@ class FailureRate:
             self.outlier = False
             self._rate /= 2
 
-    def note_exception(self) -> None:
-        """An exception is a failure, but it shows that the member does not hang."""
+    def note_answer(self) -> None:
+        """Record an answer that is not a success, such as an exception. It shows that the member does not hang."""
         self._unanswered = 0
 
     def note_no_answer(self, sent: float) -> None:

@@ -40,6 +40,10 @@ class Policy:
     def note_result(self, member: Member, sent: float) -> None:
         """Record that the method has returned. ``sent`` is the time at which the request was sent."""
 
+    def note_stream(self, member: Member, sent: float) -> None:
+        """Record that the method has returned an iterator."""
+        self.note_result(member, sent)
+
     def note_exception(self, attempt: Attempt, members: list[Member]) -> None:
         """The method has raised."""
 
@@ -75,8 +79,16 @@ class Balanced(Policy):
     def note_result(self, member: Member, sent: float) -> None:
         member.failures.succeed(sent)
 
+    def note_stream(self, member: Member, sent: float) -> None:
+        # A stream counts when it ends. Otherwise a new member would seem better only because none has ended there yet.
+        # The exception is a trial call, since its stream may never end.
+        if member.failures.outlier:
+            member.failures.succeed(sent)
+        else:
+            member.failures.note_answer()
+
     def note_exception(self, attempt: Attempt, members: list[Member]) -> None:
-        attempt.member.failures.note_exception()
+        attempt.member.failures.note_answer()
         self._count_failure(attempt, members)
 
     def note_failure(self, attempt: Attempt, members: list[Member]) -> None:

@@ -270,7 +270,7 @@ class SlowPath:
         stream = attempt.reply.annotations.pop(_annotations.STREAM, None)
         if not stream:
             raise errors.ProtocolError("the result is an iterator, but the server does not allow streaming")
-        policy.note_result(attempt.member, attempt.sent)
+        policy.note_stream(attempt.member, attempt.sent)
         group.returns_stream[call.name] = True
         stream_id = bytes(stream).decode()
         items = AsyncRemoteIterator(
@@ -332,6 +332,7 @@ def _note_end_of_stream(group: Group, attempt: Attempt, method: str, has_raised:
         group.policy.note_exception(attempt, group.members)
     else:
         attempt.member.failures.end_streak(method)
+        group.policy.note_result(attempt.member, attempt.sent)
 
 
 def _may_offer(call: Call, member: Member) -> bool:

@@ -251,6 +251,8 @@ class Runtime:
 
         self._scheduler.spawn(main)
 
+    spawn_for_leases = spawn
+
 
 class _RuntimeEvent(Event):
     def __init__(self, scheduler, runtime):
