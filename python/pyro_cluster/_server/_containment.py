@@ -12,7 +12,8 @@ import sys
 from collections.abc import Callable
 from typing import Any
 
-from .._errors import CommunicationError, NamingError, NoRoom, PyroError, is_nested_refusal
+from .._codec import _codes
+from .._errors import CommunicationError, NamingError, NoRoom, PyroError, Unavailable, is_nested_refusal
 
 _GROUP: Any = getattr(builtins, "ExceptionGroup", ())  # from Python 3.11
 
@@ -61,7 +62,7 @@ def as_exception(error: BaseException) -> Exception:
 def _without_false_outcome(error: Exception) -> Exception:
     """Replace the error of a nested call, which the caller would take for the outcome of its own call.
 
-    A NamingError is replaced only if it has a remote traceback. Otherwise the method has raised it itself.
+    A NamingError or Unavailable is replaced only if it has a remote traceback. Otherwise the method has raised it itself.
     """
     if isinstance(error, _GROUP):  # as from a TaskGroup, whose members the caller catches with except*
         members = [_without_false_outcome(each) for each in error.exceptions]
@@ -70,7 +71,8 @@ def _without_false_outcome(error: Exception) -> Exception:
         return group
     if isinstance(error, NoRoom):
         return ValueError(*error.args)
-    is_nested_naming = isinstance(error, NamingError) and "_pyroTraceback" in vars(error)
-    if is_nested_naming or isinstance(error, CommunicationError):
+    is_from_nested_call = isinstance(error, NamingError | Unavailable) and "_pyroTraceback" in vars(error)
+    is_refusal_of_stock_proxy = _codes.UNAVAILABLE in vars(error)
+    if is_from_nested_call or is_refusal_of_stock_proxy or isinstance(error, CommunicationError):
         return PyroError(f"{type(error).__name__} in the remote method: {error}")
     return TypeError(*error.args) if is_nested_refusal(error) else error

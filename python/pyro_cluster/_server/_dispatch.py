@@ -19,6 +19,7 @@ from .._client._call import BLOCKS_OTHER_CALLS
 from .._codec import _annotations, _packed
 from .._codec._encoding import ServerCodec
 from .._contract import Contract, contract_of
+from .._errors import Unavailable
 from .._interceptor import Interceptor, Invocation, arguments, run_intercepted
 from .._tally import class_name
 from ._abandonment import Watch
@@ -30,7 +31,19 @@ from ._containment import contain
 from ._context import CURRENT, CallInfo
 from ._encoder import IMMUTABLE, BatchEncoder, Encoded, Encoder, copy_response_annotations
 from ._expose import Interface, Operation, Surround
-from ._failures import exception_reply, failure, from_the_method, not_admitted, push_back, refusal, serializer_of
+from ._failures import (
+    MemberUnavailable,
+    exception_reply,
+    failure,
+    false_promise,
+    from_the_method,
+    in_mid_batch,
+    not_admitted,
+    push_back,
+    refusal,
+    serializer_of,
+    unavailable,
+)
 from ._guard import Guard
 from ._iterators import Iterators
 from ._request import enter, part_of
@@ -234,6 +247,8 @@ class Dispatcher:
             return NOT_EXECUTED, push_back(request, error)
         if isinstance(error, Overloaded):
             return NOT_EXECUTED, refusal(request, not_admitted(error))
+        if isinstance(error, MemberUnavailable):
+            return EXCEPTION, refusal(request, unavailable(error))  # The status would call NOT_EXECUTED an overload.
         # A client that is late in noticing its own timeout must not take this for the method's answer.
         is_cut_off = self.cancels_abandoned and time.monotonic() >= call._deadline
         annotations = {_annotations.DEADLINE: b""} if is_cut_off else None
@@ -282,13 +297,19 @@ class Dispatcher:
                 surround = functools.partial(self._surround, member, args, kwargs, call._encoder)
                 result = self._run_atomic(operation, surround)
             elif self._interceptors:
-                result = self._intercept(member, args, kwargs, lambda: self._run(operation))
+                result = self._run_intercepted(member, args, kwargs, operation)
             else:
                 result = self._run(operation)
             if self.capacity.limit is not None and current_context.response_annotations:
                 copy_response_annotations()
             return result if type(result) in IMMUTABLE else frozen(result)
         except Exception as error:
+            # A replica commits what a failed call has changed, so it cannot say that the call had no effect.
+            if isinstance(error, Unavailable) and not self._is_replicated:
+                if call._encoder is not None:
+                    call._encoder.drop_exception()
+                self._log(member, error)
+                raise MemberUnavailable(error) from error
             if call._encoder is not None:
                 call._encoder.keep_exception(error)
             self._log(member, error)
@@ -311,6 +332,26 @@ class Dispatcher:
         """Run an atomic method with its interceptors and the encoding of its result, so that their errors undo it."""
         result = self._intercept(member, args, kwargs, run) if self._interceptors else run()
         return result if encoder is None else encoder.result(result).checked()
+
+    def _run_intercepted(self, member: str, args: Any, kwargs: Any, operation: Operation) -> Any:
+        """Run a method within the interceptors, which may raise Unavailable only while the call has had no effect."""
+        may_have_effect = False
+
+        def run() -> Any:
+            nonlocal may_have_effect
+            may_have_effect = True
+            try:
+                return self._run(operation)
+            except Unavailable:
+                may_have_effect = False
+                raise
+
+        try:
+            return self._intercept(member, args, kwargs, run)
+        except Unavailable as error:
+            if may_have_effect and not self._is_replicated:
+                raise false_promise(error) from error
+            raise
 
     def _intercept(self, member: str, args: Any, kwargs: Any, run: Callable[[], Any]) -> Any:
         received = current_context.annotations
@@ -363,11 +404,10 @@ class Dispatcher:
                 call = target, method, args, kwargs, caller, i > 0
                 results.append(self._subcall(batch, encoder, f"-{i}", share, *call))
         except Exception as error:
-            is_refused = isinstance(error, Overloaded)
+            is_refused = isinstance(error, Overloaded | MemberUnavailable)
             if encoder is None or (is_refused and not results):
                 raise
-            # Earlier calls have run, so a refusal must not have the code that says "not executed".
-            results.append(encoder.take_exception(TimeoutError(str(error)) if is_refused else error))
+            results.append(encoder.take_exception(in_mid_batch(error)))
         return None if encoder is None else encoder.join(results)
 
     def _spawn(self, call: Callable[[], object]) -> None:

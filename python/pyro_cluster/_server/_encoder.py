@@ -75,6 +75,10 @@ class Encoder:
         self.keep_exception(error)
         vars(error).pop("_pyroTraceback", None)  # With that, it would pass for the error of a nested call.
 
+    def drop_exception(self) -> None:
+        """Forget a kept exception that will not be sent."""
+        self._kept = None
+
     def take_exception(self, error: Exception) -> Encoded:
         """Return the exception that is being handled, as it was when it was first kept."""
         kept, self._kept = self._kept, None

@@ -14,6 +14,13 @@ from ._capacity import Overloaded, Pushback, ShuttingDown, Stalled
 from ._connection import reply_to
 
 
+class MemberUnavailable(Exception):
+    """The application has refused the call with Unavailable, before the call had any effect."""
+
+    def __init__(self, reason: Exception) -> None:
+        super().__init__(f"the member is unavailable: {_text(reason)}")
+
+
 def serializer_of(request: Any) -> Any:
     if request.serializer_id not in serializers.serializers_by_id:
         raise errors.SerializeError(f"the server lacks serializer {request.serializer_id}")
@@ -46,6 +53,26 @@ def not_admitted(reason: Overloaded) -> Exception:
         error = TimeoutError(f"the object is overloaded: {reason}")
         setattr(error, _codes.ATTRIBUTE, _codes.Code.OVERLOADED.value)
     return error
+
+
+def unavailable(reason: MemberUnavailable) -> Exception:
+    """Return the error of the refusal. Clients up to release 0.9 take it for an overload, and ask each member once."""
+    error: Exception = errors.DaemonError(str(reason))
+    setattr(error, _codes.ATTRIBUTE, _codes.Code.OVERLOADED.value)
+    setattr(error, _codes.UNAVAILABLE, True)
+    return error
+
+
+def in_mid_batch(error: Exception) -> Exception:
+    """Return the error of a later call of a batch. Earlier calls have run, so it must not have the code of a refusal."""
+    if isinstance(error, MemberUnavailable):
+        return errors.DaemonError(str(error))
+    return TimeoutError(str(error)) if isinstance(error, Overloaded) else error
+
+
+def false_promise(error: Exception) -> Exception:
+    """Return what the caller gets in place of an Unavailable that came too late to refuse the call."""
+    return RuntimeError(f"an interceptor raised Unavailable after the method had run: {_text(error)}")
 
 
 def from_the_method(error: Exception) -> TracebackType | None:

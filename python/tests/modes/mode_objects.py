@@ -49,7 +49,9 @@ class Card(pydantic.BaseModel):
     pin: pydantic.SecretStr
 
 
-_ERRORS = {cls.__name__: cls for cls in (KeyError, SoldOut, SystemExit, TimeoutError, pc.CommunicationError)}
+_ERRORS = {
+    cls.__name__: cls for cls in (KeyError, SoldOut, SystemExit, TimeoutError, pc.CommunicationError, pc.Unavailable)
+}
 
 
 def look():

@@ -206,6 +206,12 @@ def exception_of_the_application(client, key):
     assert error_of(client.call, "fail", key, "SoldOut") == "SoldOut"
 
 
+@probe(OF_THE_PACKAGE, is_healthy=False)
+def unavailable(client, key):
+    wanted = "Unavailable" if client.mode.is_replicated else "NotExecuted"  # python-server.md
+    assert error_of(client.call, "fail", key, "Unavailable") == wanted
+
+
 @probe(is_healthy=False)
 def unsendable_result(client, key):
     error_of(client.call, "fail", key, "unsendable result")
