@@ -22,8 +22,16 @@ type backup struct {
 	needsResult bool // its exception does not end the race
 }
 
-// wins reports whether a backup that has ended has the call's reply.
-func (b *backup) wins() bool { return b.err == nil || (isAnswered(b.err) && !b.needsResult) }
+// isWonBy reports whether a backup that has ended has the call's reply.
+func (h *race) isWonBy(b *backup) bool {
+	if b.err == nil {
+		return true
+	}
+	return isAnswered(b.err) && !b.needsResult && !h.retryOn.declines(b.err)
+}
+
+// hasRaised reports whether the method of a backup has ended with an error.
+func (h *race) hasRaised(b *backup) bool { return b.err != nil && isAnswered(b.err) }
 
 // mayOverlap reports whether the request can be in flight twice.  It cannot if the caller makes
 // the attempts, or if out is no valid pointer, which the first attempt will report.
@@ -56,6 +64,9 @@ func (b *backup) outcome() core.CallOutcome {
 // launch starts b, unless it is throttled or the retry budget has no token.
 func (h *race) launch(b *backup) {
 	p, r, now := h.p, b.by, h.p.now()
+	if len(h.effects.declined) > 0 && len(h.effects.declined)+len(h.open) >= maxDeclines {
+		return
+	}
 	if !h.mayOverlap() || !h.mayRiskMember(b) || h.isThrottled(b, now) || !p.budget.withdraw(now) {
 		return
 	}
@@ -82,9 +93,9 @@ func (h *race) launch(b *backup) {
 	go func() {
 		b.err = h.send(b)
 		switch {
-		case b.wins():
+		case h.isWonBy(b):
 			h.cancel(nil)
-		case isAnswered(b.err):
+		case h.hasRaised(b):
 			p.succeeded(h.ctx, r, b.start, true)
 		case h.ctx.Err() != context.Canceled:
 			p.attemptLost(h.ctx, r, b.start, b.err)
@@ -98,7 +109,7 @@ func (h *race) launch(b *backup) {
 func (h *race) send(b *backup) (err error) {
 	pin := b.by.pinned()
 	if pin == nil {
-		if pin, err = b.by.connect(h.ctx, h.p.opts.ConnectTimeout); err != nil {
+		if pin, err = h.p.connect(h.ctx, b.by, h.p.opts.ConnectTimeout); err != nil {
 			return err
 		}
 		b.start = h.p.now()

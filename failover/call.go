@@ -51,6 +51,11 @@ func (p *Proxy) do(ctx context.Context, req request) error {
 	if p.opts.Intercept != nil && !req.intercepted && req.kind != forward { // a router's client intercepts its own calls
 		return intercepted(ctx, p, req) // separate, because its closure moves req to the heap
 	}
+	if p.checkOptions != nil {
+		if _, err := p.checkOptions(); err != nil {
+			return err
+		}
+	}
 	req.receipt = ReceiptFrom(ctx)
 	if req.receipt == nil && p.opts.KeepReceipt {
 		req.receipt = new(Receipt)

@@ -16,6 +16,20 @@ type effects struct {
 	stopped   []*replica // members that closed the connection after a drain notice, or otherwise did not crash
 	witnesses []*witness
 	raised    error // the latest exception of the method that did not end the call, or nil
+
+	declined    []*replica // members that have declined the call, see decline.go
+	lastDecline error      // the error of the latest of these
+}
+
+// recordDecline adds an attempt that r has declined with err.
+func (e *effects) recordDecline(r *replica, err error) {
+	e.lastDecline = err
+	if !slices.Contains(e.declined, r) {
+		e.declined = append(e.declined, r)
+	}
+	if classify(err).outcome == core.CallException {
+		e.raised = err
+	}
 }
 
 // record adds an attempt that was sent to r at the given time, and has ended with that outcome and

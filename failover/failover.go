@@ -75,6 +75,15 @@ type Options struct {
 	// member once it exceeds the method's p95 latency, but not before 750 ms unless the method is
 	// read-only or its contract allows it ([expose.Contract.Hedged]).
 	NoHedging bool
+	// RetryOn lists exceptions that depend on the member, such as "my database is down".  If a
+	// read-only or idempotent method raises one, the call goes to another member.  It asks at most
+	// five members, once each, and then returns the last exception.  The option does not apply to
+	// calls by key, batches, the items of a stream, or replicated objects.
+	//
+	// An entry is a [python.ExceptionClass], or an error that is registered with
+	// [python.RegisterError] or [python.RegisterErrorValue].  Any other entry fails all calls with a
+	// [core.LocalError].  Go knows the subclasses only of Pyro's own exceptions, so list each class.
+	RetryOn []error
 	// MaxCrashes is how many distinct members one request may end, for instance by using up their
 	// memory.  The call then fails with an unknown outcome, so that the others survive.  So does a
 	// harmless call whose members are killed one after the other.  Zero means no limit, with one
@@ -165,7 +174,9 @@ type Proxy struct {
 	failures    outcomes.Failures // failed calls that the resolver has yet to report
 	isReporting atomic.Bool       // keepReporting runs
 
-	crashWarning sync.Once // see warnOfCrashes
+	checkOptions   func() (exceptionClasses, error) // runs Options.check once; nil unless Options.needsCheck
+	crashWarning   sync.Once                        // see warnOfCrashes
+	retryOnWarning sync.Once                        // see warnOfIdleOptions
 
 	mu      sync.Mutex // guards what follows
 	closed  bool
@@ -203,6 +214,9 @@ func newProxy(group string, r Resolver, opts Options, dial func(python.URI) endp
 		budget:   newBudget(),
 		id:       keyHash(rand.Uint64()),
 		retired:  make(map[*replica]struct{}),
+	}
+	if opts.needsCheck() {
+		p.checkOptions = sync.OnceValues(p.opts.check)
 	}
 	p.follower, _ = r.(Follower)
 	if opts.Observer != nil {

@@ -36,6 +36,7 @@ type race struct {
 	cancel   context.CancelCauseFunc // ends the race
 	req      request
 	contract expose.Contract
+	retryOn  exceptionClasses
 	first    *replica
 	start    int64
 	interval time.Duration // backupAfter, longer in later rounds
@@ -69,6 +70,7 @@ func (c *call) race(ctx context.Context, a *attempt, pin pinned, contract expose
 	h.ctx, h.cancel, h.req, h.contract, h.first, h.start = ctx, cancel, c.req, contract, a.member, a.sent
 	h.tried = c.asked()
 	h.effects = c.effects
+	h.retryOn = c.retryClasses(a.member, contract)
 	h.interval = c.roundTimeout(backupAfter)
 	h.hedgePolicy = c.hedgePolicy(contract, p95)
 	if after := min(h.delay, pingAfter); h.timer == nil {
@@ -122,10 +124,10 @@ func (h *race) supervise() {
 			ping, check = after(pingAfter), after(h.interval)
 		case err := <-h.firstEnded:
 			h.effects.record(p, h.first, h.start, classify(err).outcome, err)
-			h.close(h.first)
+			h.close(h.first, err)
 		case b := <-h.results:
 			h.effects.record(p, b.by, b.start, b.outcome(), b.err)
-			h.close(b.by)
+			h.close(b.by, b.err)
 			if !errors.Is(b.err, core.ErrContractChanged) {
 				h.ended = append(h.ended, b)
 			} else if !b.isHedge {
@@ -139,7 +141,10 @@ func (h *race) supervise() {
 }
 
 // close records the end of the attempt at r.
-func (h *race) close(r *replica) {
+func (h *race) close(r *replica, err error) {
+	if h.retryOn.declines(err) {
+		h.effects.recordDecline(r, err)
+	}
 	h.open = slices.DeleteFunc(h.open, func(open *replica) bool { return open == r })
 	h.tried = append(h.tried, r)
 }
@@ -151,7 +156,7 @@ func (h *race) next(excluded []*replica) *replica {
 	if v == nil || h.ctx.Err() != nil {
 		return nil
 	}
-	return h.p.pick(v, slices.Concat(excluded, h.open), h.p.now(), h.req.key, h.req.name)
+	return h.p.pick(v, slices.Concat(excluded, h.open, h.effects.declined), h.p.now(), h.req.key, h.req.name)
 }
 
 // ping probes each member with an open attempt that has answered nothing after since.  It does
@@ -195,7 +200,7 @@ func (h *race) hedge() {
 	if v == nil || h.ctx.Err() != nil {
 		return
 	}
-	slow, excluded := v.find(h.first), slices.Concat(h.tried, h.open)
+	slow, excluded := v.find(h.first), slices.Concat(h.tried, h.open, h.effects.declined)
 	r := h.p.draw(v, now, anyMember, h.req.name, func(c *candidate) bool {
 		return !slices.Contains(excluded, c.replica) && c.mayTakeHedge(h, slow, now)
 	})
@@ -211,7 +216,7 @@ func (h *race) rescue() {
 	if v == nil || h.ctx.Err() != nil || len(h.open) != 1 {
 		return
 	}
-	excluded := slices.Concat(h.tried, h.open)
+	excluded := slices.Concat(h.tried, h.open, h.effects.declined)
 	r := h.p.draw(v, now, anyMember, h.req.name, func(c *candidate) bool {
 		return !slices.Contains(excluded, c.replica) && c.isHealthy(now) && !c.keepsFailing(h.req.name, h.first)
 	})
@@ -240,8 +245,10 @@ func (h *race) failOver() {
 // decide finishes a race whose first attempt returned err after supervise had begun.  It waits for
 // the backups, and prefers the reply of the first attempt.
 func (c *call) decide(h *race, a *attempt, err error) error {
-	answered := isAnswered(err)
-	if answered || (!classify(err).retryable && !errors.Is(err, core.ErrContractChanged)) {
+	isDeclined := h.retryOn.declines(err)
+	answered := isAnswered(err) && !isDeclined
+	mayGoOn := isDeclined || classify(err).retryable || errors.Is(err, core.ErrContractChanged)
+	if answered || !mayGoOn {
 		h.cancel(nil)
 	}
 	h.firstEnded <- err
@@ -254,9 +261,11 @@ func (c *call) decide(h *race, a *attempt, err error) error {
 		case isBusy:
 			c.p.budget.refund(1)
 			c.noteBusy(busyMember{b.by, told, b.by.queued.Load()})
-		case !b.wins():
-			if isAnswered(b.err) {
+		case !h.isWonBy(b):
+			if h.hasRaised(b) {
 				c.score(h.ctx, b.by, b.start, core.CallException)
+			}
+			if isAnswered(b.err) {
 				c.raised = b.err
 			}
 			if !answered {
@@ -275,7 +284,12 @@ func (c *call) decide(h *race, a *attempt, err error) error {
 	}
 	c.attempts++
 	c.note(&attempt{member: h.first, start: a.sent, sent: a.sent}, err)
-	c.p.attemptLost(h.ctx, h.first, a.sent, err)
+	if isDeclined {
+		c.p.succeeded(h.ctx, h.first, a.sent, true)
+		c.score(h.ctx, h.first, a.sent, core.CallException)
+	} else {
+		c.p.attemptLost(h.ctx, h.first, a.sent, err)
+	}
 	wasOvertaken := time.Duration(winner.start-a.sent) >= backupAfter && errors.Is(err, context.Canceled)
 	if wasOvertaken && winner.err == nil { // Any member loses to one that raises at once.
 		c.score(h.ctx, h.first, a.sent, core.CallUnknown)

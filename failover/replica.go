@@ -125,6 +125,8 @@ type replica struct {
 	connected atomic.Int64           // time of the last handshake for a call
 	measured  atomic.Int64           // time of the last sample
 
+	isReplicated atomic.Bool // the member's object is replicated; known only if Options.needsCheck
+
 	mu       sync.Mutex // held to change ejected, latency, measured, and what follows
 	fails    int        // ejections since the last call that succeeded
 	first    float64    // the latency of the first reply, until there is a second; 0: none
@@ -136,15 +138,20 @@ type replica struct {
 
 func newReplica(uri python.URI, e endpoint) *replica { return &replica{uri: uri, endpoint: e} }
 
-// connect connects to the replica and pins the contracts of its methods.
-func (r *replica) connect(ctx context.Context, timeout time.Duration) (pinned, error) {
+// connect connects to a replica and pins the contracts of its methods.
+func (p *Proxy) connect(ctx context.Context, r *replica, timeout time.Duration) (pinned, error) {
 	ctx, cancel := context.WithTimeout(core.WithConnectTimeout(ctx, timeout), timeout)
 	defer cancel()
 	began := time.Now()
-	if _, err := r.endpoint.Metadata(ctx); err != nil {
+	m, err := r.endpoint.Metadata(ctx)
+	if err != nil {
 		return nil, err
 	}
 	r.handshake.Store(int64(time.Since(began)))
+	if p.opts.needsCheck() {
+		r.isReplicated.Store(isReplicated(m))
+		p.warnOfIdleOptions(ctx, m)
+	}
 	pin := r.endpoint.pin()
 	r.pin.Store(&pin)
 	return pin, nil

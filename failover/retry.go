@@ -45,7 +45,7 @@ type round struct {
 // Each round tries every member at most once, and a backoff separates the rounds.  A retry that
 // exceeds the retry budget backs off too.  The loop ends with a reply, an error that every member
 // would return, a round in which all members denied access, an unknown outcome of a call that must
-// not be retried, the deadline, or Close.
+// not be retried, the end of a round in which a member declined the call, the deadline, or Close.
 func (p *Proxy) try(ctx context.Context, req request) (err error) {
 	c := call{p: p, req: req, patient: p.opts.AttemptTimeout == 0}
 	defer func() {
@@ -72,6 +72,8 @@ func (p *Proxy) try(ctx context.Context, req request) (err error) {
 		}
 		r := c.pick(v, now)
 		switch {
+		case r == nil && c.lastDecline != nil:
+			return c.failDeclined(ctx)
 		case r == nil && c.unauthorized > 0 && c.unauthorized == len(c.tried):
 			return c.fail(ctx, c.last)
 		case r == nil && c.shed != nil && !c.mayHaveRun(): // another round would only add to the load
@@ -87,6 +89,9 @@ func (p *Proxy) try(ctx context.Context, req request) (err error) {
 			c.tried = append(c.tried, r) // Only members that already got the request may get it again.
 		case c.isRetry() && !p.budget.withdraw(now):
 			p.observe(EventBudgetEmpty)
+			if c.lastDecline != nil {
+				return c.failDeclined(ctx)
+			}
 			if c.shed != nil && !c.mayHaveRun() {
 				return c.fail(ctx, c.shed)
 			}
@@ -143,7 +148,7 @@ func (c *call) isRetry() bool { return c.attempts > c.skipped && !c.search.conti
 
 // pick chooses the replica for an attempt; nil if all were tried.
 func (c *call) pick(v *view, now int64) *replica {
-	if c.isKeyBusy {
+	if c.isKeyBusy || len(c.declined) >= maxDeclines {
 		return nil
 	}
 	if s := c.req.session; s != nil {
@@ -155,6 +160,9 @@ func (c *call) pick(v *view, now int64) *replica {
 		if r := c.pickAfterPushback(v, now); r != nil {
 			return r
 		}
+	}
+	if c.lastDecline != nil {
+		return c.pickAfterDecline(v, now)
 	}
 	return c.p.pick(v, c.tried, now, c.req.key, c.req.name)
 }

@@ -43,7 +43,7 @@ func (c *call) sendPinned(ctx context.Context, a *attempt) (class, expose.Contra
 	pin := r.pinned()
 	if pin == nil && c.req.kind != doAttempt {
 		var err error
-		if pin, err = r.connect(ctx, c.bound(c.roundTimeout(c.p.opts.ConnectTimeout))); err != nil {
+		if pin, err = c.p.connect(ctx, r, c.bound(c.roundTimeout(c.p.opts.ConnectTimeout))); err != nil {
 			return classifyConnect(err), expose.Plain, err
 		}
 		a.sent = c.p.now()

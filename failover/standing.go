@@ -40,6 +40,12 @@ func (r *replica) isHealthy(now int64) bool {
 	return r.standing(now) == inService && r.outlier.Load() == 0
 }
 
+// isEjected reports whether the replica is ejected, also as an outlier that is not due for a trial call.
+func (r *replica) isEjected(now int64) bool {
+	s := r.standing(now)
+	return s == stalled || s == down || now < r.outlier.Load()
+}
+
 // Members are tried in the order of their tiers, the lowest first.  Ejected members come last, but
 // they are still used when no other is left, as in Envoy's panic mode: calls are then the best
 // probes.

@@ -82,6 +82,12 @@ func IsDenial(e *python.Exception) bool {
 	return e.Is(python.PermissionError) && strings.Contains(e.Text(), " may not call:")
 }
 
+// IsInvalidArgument reports whether an exception is a Python server's refusal of a call's arguments.
+func IsInvalidArgument(e *python.Exception) bool {
+	_, hasFaults := e.Attributes["_pyroInvalidArguments"]
+	return hasFaults && e.Is(python.TypeError)
+}
+
 // Of returns the code of the exception that err wraps.
 func Of(err error) Code {
 	e, ok := errors.AsType[*python.Exception](err)
