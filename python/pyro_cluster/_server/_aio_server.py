@@ -90,6 +90,7 @@ class Server:
         weight: int = 1,
         tolerate: Iterable[type] = (),
         client_cert: Literal["required", "optional"] | None = None,
+        member: str | None = None,
     ) -> None:
         self.name = name
         self._cluster = cluster

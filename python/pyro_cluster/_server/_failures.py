@@ -66,8 +66,10 @@ def unavailable(reason: MemberUnavailable) -> Exception:
 def in_mid_batch(error: Exception) -> Exception:
     """Return the error of a later call of a batch. Earlier calls have run, so it must not have the code of a refusal."""
     if isinstance(error, MemberUnavailable):
-        return errors.DaemonError(str(error))
-    return TimeoutError(str(error)) if isinstance(error, Overloaded) else error
+        error = errors.DaemonError(str(error))
+    elif isinstance(error, Overloaded):
+        error = TimeoutError(str(error))
+    return error
 
 
 def false_promise(error: Exception) -> Exception:

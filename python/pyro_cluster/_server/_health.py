@@ -99,6 +99,9 @@ class CheckedMember:
             return Standing(True, problem)
         return self._member.check() if standing is None else standing
 
+    def obstacle(self) -> str | None:
+        return self._member.obstacle()
+
     def leave(self, timeout: float) -> None:
         self._member.leave(timeout)
 

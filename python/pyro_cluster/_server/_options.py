@@ -52,6 +52,7 @@ class Options:
     weight: int
     tolerate: Iterable[type]
     client_cert: str | None
+    member: str | None
 
     def __post_init__(self) -> None:
         self._check_types()
@@ -60,6 +61,7 @@ class Options:
         self._check_numbers()
         check_zone(self.zone)
         _check_weight(self.weight)
+        _check_member(self.member)
         if self.replicated:
             self._refuse_those_for_groups()
         else:
@@ -123,6 +125,8 @@ class Options:
             raise ValueError("health is for groups: the nodes choose the primary of a replicated object")
         if self.zone or self.weight != 1:
             raise ValueError("zone and weight are for groups: the nodes choose the primary of a replicated object")
+        if self.member is not None:
+            raise ValueError("member is for groups: the servers of a replicated object share all of its state and keys")
         for option in "max_concurrency", "max_request_bytes":
             if getattr(self, option) is not None:
                 raise ValueError(f"{option} is for groups: the nodes limit the calls of a replicated object")
@@ -149,6 +153,16 @@ def _check_weight(weight: object) -> None:
     if isinstance(weight, bool) or not isinstance(weight, int):
         raise TypeError(problem)
     if not 1 <= weight <= _MAX_WEIGHT:
+        raise ValueError(problem)
+
+
+def _check_member(member: object) -> None:
+    if member is None:
+        return
+    problem = f"member is {member!r}: want a printable string that is not empty, such as 'carts-1'"
+    if not isinstance(member, str):
+        raise TypeError(problem)
+    if not (member and member.isprintable()):
         raise ValueError(problem)
 
 

@@ -51,9 +51,17 @@ class Role(Protocol):
     def check(self) -> Standing: ...
     def leave(self, timeout: float) -> None: ...
 
+    def obstacle(self) -> str | None:
+        """Return why the server must not join again now, or None if it may."""
+
 
 @dataclass
 class GroupMember:
+    """Only the join names the member by its id. The other calls name it by its URI, which the nodes accept too.
+
+    A successor may have taken the id, and a report or a leave by id would then apply to the successor.
+    """
+
     client: Client
     name: str
     uri: str
@@ -61,11 +69,12 @@ class GroupMember:
     new_contract: bool
     zone: str
     weight: int
+    id: str | None  # None means that the URI is the id.
     _kind_checked_at: float = field(default=-math.inf, init=False)
 
     def join(self, lease: str) -> None:
         self._kind_checked_at = -math.inf
-        args = self.name, self.uri, None, self.zone, self.weight, "", lease, self.contract, self.new_contract
+        args = self.name, self.uri, self.id, self.zone, self.weight, "", lease, self.contract, self.new_contract
         while True:
             try:
                 run(self.client.write("join", *args))
@@ -85,12 +94,24 @@ class GroupMember:
             return self._check_in_whole_group()
         return self.standing_of(member)
 
+    def obstacle(self) -> str | None:
+        if self.id is None:
+            return None
+        standing = self.check()
+        is_unlisted = not standing.member and standing.problem is None
+        if is_unlisted and not self._is_id_free():
+            return f"another server has taken the member id {self.id!r}"
+        return None
+
+    def _is_id_free(self) -> bool:
+        pairs = [[self.name, self.id or self.uri]]
+        return bool(run(self.client.read("missing_members", pairs, timeout=_CHECK_TIMEOUT)))
+
     def _check_in_whole_group(self) -> Standing:
         try:
             group = run(self.client.read("members", self.name, timeout=_CHECK_TIMEOUT))
         except PermissionError:
-            is_missing = run(self.client.read("missing_members", [[self.name, self.uri]], timeout=_CHECK_TIMEOUT))
-            return Standing(member=not is_missing)
+            return Standing(member=not self._is_id_free())
         except Pyro5.errors.NamingError as error:
             if code_of(error) == Code.UNKNOWN_NAME:
                 return Standing(member=False)
@@ -153,6 +174,9 @@ class ReplicaMember:
             status["member"],
             None if status["in_sync"] else f"not in sync: {status['trouble'] or 'waiting for the state'}",
         )
+
+    def obstacle(self) -> str | None:
+        return None
 
     def may_publish(self, token: str, topic: str, delay: float) -> int:
         """Raise unless calls may publish to the topic. Return how many bytes of events the nodes still take."""
@@ -271,20 +295,26 @@ class Membership:
     def _check(self) -> None:
         lease = self._lease
         if lease is None or lease.lost.is_set() or not self._has_joined:
-            self._report("the lease was lost")
+            self._rejoin("the lease was lost")
         elif not lease.time_left():
+            # The next renewal that the nodes answer tells whether they still have the lease.
             self._report("the lease was not renewed in time")
-            return  # the next renewal that the nodes answer tells whether they still have it
         else:
             try:
                 standing = self._role.check()
             except Pyro5.errors.PyroError as error:
                 log.debug("%s: cannot check the membership: %s", self._name, error)
                 return  # the last answer stands for as long as the lease does
-            self._report(standing.problem if standing.member else (standing.problem or "no longer a member"))
             if standing.member:
-                return
-        if not self._closing.is_set():
+                self._report(standing.problem)
+            else:
+                self._rejoin(standing.problem or "no longer a member")
+
+    def _rejoin(self, problem: str) -> None:
+        """Join again, unless that would replace a successor. Two servers would then take the id from each other."""
+        obstacle = self._role.obstacle()
+        self._report(obstacle or problem)
+        if obstacle is None and not self._closing.is_set():
             self._join()
 
     def _report(self, problem: str | None) -> None:

@@ -83,6 +83,7 @@ def serve(
     weight: int = 1,
     tolerate: Iterable[type] = (),
     client_cert: Literal["required", "optional"] | None = None,
+    member: str | None = None,
 ) -> None:
     """Serve an object until SIGTERM or SIGINT, then shut down gracefully and return.
 
@@ -155,6 +156,9 @@ def serve(
         client_cert: With `"optional"`, a server with TLS also admits a client without a certificate, if the nodes
             would. That needs `acl`, and changes nothing for a replicated object, which only the nodes call. The
             default is `PCLUSTER_SERVE_CLIENT_CERT`, and then `"required"`.
+        member: This server's id in its group. A server that restarts with the same id keeps its keys in `by_key`, and
+            replaces its predecessor at once. Each live server needs its own id. By default the id is the server's URI.
+            This excludes `replicated`.
 
     Raises:
         TypeError: An argument has the wrong type, or `obj` is a class, has no public methods, has an unsupported type
@@ -252,6 +256,7 @@ class Server:
         weight: int = 1,
         tolerate: Iterable[type] = (),
         client_cert: Literal["required", "optional"] | None = None,
+        member: str | None = None,
     ) -> None:
         if not isinstance(name, str):
             raise TypeError(f"the name comes first, and is a string: got {name!r}")
@@ -429,8 +434,8 @@ class Server:
         contract = {
             name: contract_of(method).name.lower().replace("_", "-") for name, method in self._interface.methods.items()
         }
-        zone, weight = self._options.zone or "", self._options.weight
-        member = GroupMember(cluster._client, self.name, self.uri, contract, self._new_contract, zone, weight)
+        zone, weight, id = self._options.zone or "", self._options.weight, self._options.member
+        member = GroupMember(cluster._client, self.name, self.uri, contract, self._new_contract, zone, weight, id)
         return _health.CheckedMember(member, health) if health else member
 
     def _drain(self, membership: Membership, daemon: Daemon) -> None:
