@@ -3,7 +3,8 @@
 A cluster is a few nodes, each a `pyro-cluster server` process. Your servers register their objects there, and your
 clients find the servers by name. Programs import the package as `pc`.
 
-- **Call an object:** `connect` returns a `Cluster`, and `Cluster.proxy` returns a `Proxy`.
+- **Call an object:** `connect` returns a `Cluster`, and `Cluster.proxy` returns a `Proxy`. `by_key` sends related
+  calls to the same server.
 - **Handle a failure:** `NotExecuted` means that no server ran the call. `OutcomeUnknown` means that it may have run.
   The marks `read_only` and `idempotent` let a proxy repeat such a call by itself.
 - **Serve an object:** `serve` blocks, and `Server` works in the background. `current_call` describes the call that a
@@ -33,7 +34,7 @@ Example:
 
 from . import aio
 from ._client._cluster import Cluster, connect
-from ._client._proxy import Proxy
+from ._client._proxy import Proxy, by_key
 from ._codec._event_wire import DeadLetter
 from ._contract import idempotent, read_only
 from ._errors import (
@@ -58,7 +59,7 @@ from ._server._serve import Server, serve
 from ._server._work import work
 from ._services._lease import Lease
 from ._services._lock import Holder, Lock
-from ._services._names import Change
+from ._services._names import Change, Member
 from ._services._stream import Stream
 from ._services._subscribe import Event
 from ._state._storing._table import Table
@@ -77,6 +78,7 @@ __all__ = [
     "Invocation",
     "Lease",
     "Lock",
+    "Member",
     "MessageTooLargeError",
     "NamingError",
     "NotExecuted",
@@ -93,6 +95,7 @@ __all__ = [
     "ValueChangedWarning",
     "aio",
     "atomic",
+    "by_key",
     "connect",
     "current_call",
     "idempotent",

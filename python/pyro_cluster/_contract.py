@@ -118,3 +118,8 @@ def parse(annotation: bytes) -> tuple[dict[str, Contract], dict[str, float]]:
     contracts = {name: Contract(int(n)) for name, n in re.findall(r"(?m)^(\S+)=([124])$", text)}
     limits = {name: int(ms) / 1000 for name, ms in re.findall(r"(?m)^(\S+) within ([1-9][0-9]{0,11})$", text)}
     return contracts, limits
+
+
+def parse_hedged(annotation: bytes) -> frozenset[str]:
+    """Return the idempotent methods for which a server in Go allows hedges, according to its annotation CONTRACTS."""
+    return frozenset(re.findall(r"(?m)^(\S+) hedged$", annotation.decode(errors="replace")))

@@ -21,6 +21,7 @@ from .._services._stream import AsyncStream
 from .._services._subscribe import AsyncEvent, Start, subscription
 from .._settings import _config
 from ._core import DEFAULT_MAX_CONNECTIONS, DEFAULT_TIMEOUT, Client
+from ._options import ExceptionClasses, check_options
 from ._proxy import AsyncProxy, stub
 
 if TYPE_CHECKING:
@@ -179,6 +180,9 @@ class Cluster:
         serializer: str | None = None,
         handshake: object = None,
         max_crashes: int | None = None,
+        retry_on: ExceptionClasses = (),
+        hedge_after: float | None = None,
+        silence_timeout: float | None = None,
     ) -> AsyncProxy: ...
 
     @overload
@@ -191,6 +195,9 @@ class Cluster:
         serializer: str | None = None,
         handshake: object = None,
         max_crashes: int | None = None,
+        retry_on: ExceptionClasses = (),
+        hedge_after: float | None = None,
+        silence_timeout: float | None = None,
     ) -> AsyncProxy[T]: ...
 
     def proxy(
@@ -202,6 +209,9 @@ class Cluster:
         serializer: str | None = None,
         handshake: object = None,
         max_crashes: int | None = None,
+        retry_on: ExceptionClasses = (),
+        hedge_after: float | None = None,
+        silence_timeout: float | None = None,
     ) -> AsyncProxy:
         """Make a proxy whose calls are awaited. It connects when it is first used.
 
@@ -214,6 +224,13 @@ class Cluster:
             handshake: A value for the server's handshake validator. By default the proxy sends none of its own.
             max_crashes: A call raises `OutcomeUnknown` once this many members have died while they had its request.
                 The default, None, means no limit. See `docs/failover.md#a-request-that-ends-its-server`.
+            retry_on: An exception class, or a tuple of them. If a read-only or idempotent method raises one, the call
+                goes to another member. It asks at most five members. By default no exception is retried.
+            hedge_after: Seconds after which a read-only call also goes to a second member. The first result wins. By
+                default a call that is only slow gets no hedge.
+            silence_timeout: Seconds for which a member may answer neither calls nor probes. New calls then avoid it,
+                and calls that may be retried also go elsewhere. Set it above the longest time for which a method holds
+                the GIL. By default this takes about a second.
 
         Returns:
             The proxy. Type checkers check its calls in the form `await proxy[Class.method](...)`.
@@ -221,8 +238,9 @@ class Cluster:
         Raises:
             TypeError: `name` is neither a string nor a URI, `cls` is no class, or a typed class has an unsupported
                 hint.
-            ValueError: `timeout` or `max_crashes` is not positive, the serializer is unknown, or `name` is neither a
-                name in this cluster nor a PYRO URI.
+            ValueError: A duration or `max_crashes` is not positive, `silence_timeout` is below 0.1 s, `retry_on` has a
+                `CommunicationError` or `InvalidArgument`, the serializer is unknown, or `name` is neither a name in
+                this cluster nor a PYRO URI.
             PyroError: `name` begins like a URI, but is malformed.
 
         Example:
@@ -231,7 +249,8 @@ class Cluster:
             await bank.deposit("joe", 10)
             ```
         """
-        return AsyncProxy(self._client, name, cls, timeout, serializer, handshake, max_crashes)
+        options = check_options(retry_on, hedge_after, silence_timeout)
+        return AsyncProxy(self._client, name, cls, timeout, serializer, handshake, max_crashes, options)
 
     def stub(
         self,
@@ -242,6 +261,9 @@ class Cluster:
         serializer: str | None = None,
         handshake: object = None,
         max_crashes: int | None = None,
+        retry_on: ExceptionClasses = (),
+        hedge_after: float | None = None,
+        silence_timeout: float | None = None,
     ) -> T:
         """Make a proxy that type checkers see as an instance of a class with `async` methods.
 
@@ -255,6 +277,13 @@ class Cluster:
             handshake: A value for the server's handshake validator. By default the proxy sends none of its own.
             max_crashes: A call raises `OutcomeUnknown` once this many members have died while they had its request.
                 The default, None, means no limit. See `docs/failover.md#a-request-that-ends-its-server`.
+            retry_on: An exception class, or a tuple of them. If a read-only or idempotent method raises one, the call
+                goes to another member. It asks at most five members. By default no exception is retried.
+            hedge_after: Seconds after which a read-only call also goes to a second member. The first result wins. By
+                default a call that is only slow gets no hedge.
+            silence_timeout: Seconds for which a member may answer neither calls nor probes. New calls then avoid it,
+                and calls that may be retried also go elsewhere. Set it above the longest time for which a method holds
+                the GIL. By default this takes about a second.
 
         Returns:
             An `AsyncProxy`, which type checkers see as an instance of `cls`.
@@ -262,8 +291,9 @@ class Cluster:
         Raises:
             TypeError: `name` is neither a string nor a URI, or `cls` is no class, has a method that is not `async`, or
                 has an unsupported hint.
-            ValueError: `timeout` or `max_crashes` is not positive, the serializer is unknown, or `name` is neither a
-                name in this cluster nor a PYRO URI.
+            ValueError: A duration or `max_crashes` is not positive, `silence_timeout` is below 0.1 s, `retry_on` has a
+                `CommunicationError` or `InvalidArgument`, the serializer is unknown, or `name` is neither a name in
+                this cluster nor a PYRO URI.
             PyroError: `name` begins like a URI, but is malformed.
 
         Example:
@@ -275,7 +305,9 @@ class Cluster:
             balance = await bank.deposit("joe", 10)
             ```
         """
-        return cast(T, stub(AsyncProxy(self._client, name, cls, timeout, serializer, handshake, max_crashes), cls))
+        options = check_options(retry_on, hedge_after, silence_timeout)
+        proxy: AsyncProxy = AsyncProxy(self._client, name, cls, timeout, serializer, handshake, max_crashes, options)
+        return cast(T, stub(proxy, cls))
 
     async def lookup(self, name: str) -> str:
         """Look up the URI of a name.
@@ -293,6 +325,33 @@ class Cluster:
             PermissionError: The ACL does not allow the request.
         """
         return str(await self._client.read("lookup", name))
+
+    async def members(self, name: str) -> list[_names.Member]:
+        """List the members of a group, including those that are dead, unready or drained.
+
+        The list is the nodes' own, so it does not show which members this client avoids. A plain name has one member.
+        The members of a replicated Python object are the nodes, which all lead to the same state.
+
+        Args:
+            name: The name of a group. The ACL must allow `lookup` for it.
+
+        Returns:
+            The members.
+
+        Raises:
+            NamingError: The name is unknown.
+            TypeError: `name` is not a string.
+            NotExecuted: No node could answer within the connection's timeout.
+            OutcomeUnknown: A node got the request, and no reply came within the connection's timeout.
+            PermissionError: The ACL does not allow the request.
+
+        Example:
+            ```python
+            for member in await cluster.members("prices"):
+                print(member.id, member.alive, member.reason)
+            ```
+        """
+        return await _names.list_members(self._client, name)
 
     async def list(self, prefix: str = "", *, regex: str = "", tag: str = "") -> dict[str, str]:
         """List all names, or those that one filter selects.

@@ -10,7 +10,7 @@ from .._codec._wire import Message
 from .._io._runtime import is_deadline
 from ._connection import Connection
 from ._evidence import Evidence
-from ._member import PROBE_AFTER, TRANSPORT_ERRORS, Member
+from ._member import TRANSPORT_ERRORS, Member
 
 _TURN = 0.01  # seconds for which each of several open attempts is read
 _TRUST_NOTICE = 1.0  # seconds for which a drain notice shows that its server lives; it sends five in that time
@@ -22,7 +22,7 @@ _DRAIN_TIMEOUT = 20.0
 class Attempt:
     """A request that was sent to one member. When it has ended, it has a reply or an error."""
 
-    __slots__ = ("connection", "deadline", "error", "member", "repeatable", "reply", "sent")
+    __slots__ = ("connection", "deadline", "error", "is_late", "late_at", "member", "repeatable", "reply", "sent")
 
     reply: Message
 
@@ -33,6 +33,10 @@ class Attempt:
         self.sent = sent
         self.deadline = deadline
         self.error: BaseException | None = None
+        self.late_at = math.inf
+        """When it will have exceeded ``hedge_after``."""
+        self.is_late = False
+        """Whether it has exceeded ``hedge_after``. It has then counted as a failure, however it ends."""
 
     @property
     def is_at_node(self) -> bool:
@@ -66,17 +70,19 @@ class Attempt:
         return max(member.silent_since, connection.piece_at)
 
 
-async def first_ended(attempts: Sequence[Attempt], waiting_since: float | None = None) -> Attempt | None:
+async def first_ended(
+    attempts: Sequence[Attempt], check_every: float, waiting_since: float | None = None
+) -> Attempt | None:
     """Wait briefly, and return an attempt that has got its reply or an error.
 
     The wait counts from ``waiting_since``, if the fast path has already waited.
     """
-    wait = PROBE_AFTER if len(attempts) == 1 else _TURN
+    wait = check_every if len(attempts) == 1 else _TURN
     for attempt in attempts:
         if attempt.error is None:
             until = (time.monotonic() if waiting_since is None else waiting_since) + wait
             try:
-                attempt.reply = await attempt.connection.receive(min(until, attempt.deadline))
+                attempt.reply = await attempt.connection.receive(min(until, attempt.deadline, attempt.late_at))
                 return attempt
             except TRANSPORT_ERRORS as error:
                 attempt.note_error(error)

@@ -16,7 +16,8 @@ from .._contract import Contract
 from .._errors import NotExecuted, OutcomeUnknown
 from ._attempt import Attempt
 from ._keys import Key
-from ._member import Member
+from ._member import PROBE_AFTER, Member
+from ._options import NO_OPTIONS, Options
 from ._outcome import Pushback
 from ._session import Session
 
@@ -71,6 +72,14 @@ class Call:
     queued = True
     """Whether the call counts against the limit of calls in flight."""
 
+    options = NO_OPTIONS
+    key_hash: int | None = None
+    """The hash of the key that chooses the member, if there is one."""
+    check_every = PROBE_AFTER
+    """Seconds between two checks of the member of an open attempt."""
+    first_wait = PROBE_AFTER
+    """Seconds for which the fast path waits for the reply."""
+
     typed = False
     """Whether the result is wanted as plain data, to be converted by type hints."""
     may_pack = True
@@ -91,6 +100,9 @@ class Call:
     """Whether the method has raised, or has returned a result that cannot be read. Only a failure sets them."""
     lost_attempts = 0
     """How many attempts have ended without showing whether the method ran."""
+    raised: BaseException | None = None
+    """The latest exception of the method after which the call has gone on."""
+    _lost_before_raised = 0
     rounds = 0
     """How often all members have failed."""
     errors: Mapping[str, BaseException] = _EMPTY
@@ -120,6 +132,36 @@ class Call:
         context = current_context.__dict__
         self.correlation_id = context["correlation_id"]
         self.annotations = end_to_end(context["annotations"]) if context["annotations"] else {}
+
+    def apply(self, options: Options) -> None:
+        self.options = options
+        self.key_hash = options.key_hash
+        self.check_every = min(PROBE_AFTER, options.silence_timeout / 3)
+        self.first_wait = min(self.check_every, options.hedge_after)
+
+    def may_move_from(self, attempt: Attempt) -> bool:
+        """Report whether ``retry_on`` and ``hedge_after`` apply. They need other members that can do the same."""
+        connection = attempt.connection
+        is_tied = self.key_hash is not None or connection.pinned
+        return not (is_tied or attempt.is_at_node or connection.metadata.has_shared_state)
+
+    def add_attempt(self, attempt: Attempt, may_be_hedged: bool) -> None:
+        hedge_after = self.options.hedge_after
+        if hedge_after < math.inf and may_be_hedged and not self.attempts and self.may_move_from(attempt):
+            attempt.late_at = attempt.sent + hedge_after
+        self.attempts.append(attempt)
+
+    def note_raised(self, error: BaseException) -> None:
+        self.raised, self._lost_before_raised = error, self.lost_attempts
+
+    def take_raised(self) -> BaseException | None:
+        """Return the method's exception for a call that ends, unless a later attempt has left the outcome unknown."""
+        raised = self.raised
+        if raised is None or self.attempts or self.lost_attempts > self._lost_before_raised:
+            return None
+        self.raised, self.errors = None, _EMPTY  # The exception's traceback will lead back to the call.
+        self.has_raised = True
+        return raised
 
     @property
     def name(self) -> str:
@@ -165,8 +207,10 @@ class Call:
         self.encoded = None
         self.annotations.pop(_annotations.IDEMPOTENCY_KEY, None)
 
-    def failure(self, target: str, reason: str, code: str | None = None) -> Exception:
+    def failure(self, target: str, reason: str, code: str | None = None) -> BaseException:
         """Return the exception for a call that ends without a result."""
+        if self.raised is not None and (raised := self.take_raised()) is not None:
+            return raised
         details = "".join(f"; {location}: {str(error) or repr(error)}" for location, error in self.errors.items())
         if self.may_be_cycle and code in (TIMEOUT, Code.OVERLOADED):
             details += f". {_CYCLE_HINT}"
@@ -181,7 +225,7 @@ class Call:
         failure.code = getattr(code, "value", code)
         return failure
 
-    def timed_out(self, target: str) -> Exception:
+    def timed_out(self, target: str) -> BaseException:
         allowed = self.deadline - self.started
         if self.deadline == self.outer_deadline:
             limit = "the outer call's remaining time"

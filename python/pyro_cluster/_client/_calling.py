@@ -15,6 +15,7 @@ from typing import Any
 from .._codec import _annotations
 from .._interceptor import Interception, Invocation, arguments
 from .._io._process import notice_fork
+from ._by_key import pick_by_key
 from ._call import BLOCKS_OTHER_CALLS, DESCRIBE, OUTER_DEADLINE, Call
 from ._connect import join_session
 from ._fast_path import first_attempt
@@ -59,11 +60,15 @@ async def _call(group: Group, call: Call) -> Any:
             await group.refresh(call)
             now = time.monotonic()
 
+        if call.key_hash is not None and not _has_use_for_key(group):
+            call.key_hash = None
         member = None
         if call.session is None and now <= call.deadline and not group.runtime.closed:
             members = group.members
             if len(members) == 1:
                 member = members[0]
+            elif call.key_hash is not None:
+                member = pick_by_key(members, call.key_hash)
             else:
                 name = call.method.name
                 for_stream = group.returns_stream.get(name, True)
@@ -83,6 +88,12 @@ async def _call(group: Group, call: Call) -> Any:
         _abandon(group, call, error)
         raise
     return result
+
+
+def _has_use_for_key(group: Group) -> bool:
+    """Report whether the members are different servers, each with its own state."""
+    has_shared_state = group.metadata is not None and group.metadata.has_shared_state
+    return group.policy.spreads_calls and not has_shared_state
 
 
 def _nest(group: Group, call: Call) -> None:

@@ -18,6 +18,7 @@ from .._services._stream import Stream
 from .._services._subscribe import Event, Start, subscription
 from .._settings import _config
 from ._core import DEFAULT_MAX_CONNECTIONS, DEFAULT_TIMEOUT, Client
+from ._options import ExceptionClasses, check_options
 from ._proxy import Proxy
 
 if TYPE_CHECKING:
@@ -132,6 +133,9 @@ class Cluster:
         serializer: str | None = None,
         handshake: object = None,
         max_crashes: int | None = None,
+        retry_on: ExceptionClasses = (),
+        hedge_after: float | None = None,
+        silence_timeout: float | None = None,
     ) -> Proxy: ...
 
     @overload
@@ -144,6 +148,9 @@ class Cluster:
         serializer: str | None = None,
         handshake: object = None,
         max_crashes: int | None = None,
+        retry_on: ExceptionClasses = (),
+        hedge_after: float | None = None,
+        silence_timeout: float | None = None,
     ) -> T: ...
 
     def proxy(
@@ -155,6 +162,9 @@ class Cluster:
         serializer: str | None = None,
         handshake: object = None,
         max_crashes: int | None = None,
+        retry_on: ExceptionClasses = (),
+        hedge_after: float | None = None,
+        silence_timeout: float | None = None,
     ) -> Any:
         """Make a proxy that calls a remote object, and fails over between its servers.
 
@@ -173,6 +183,13 @@ class Cluster:
             handshake: A value for the server's handshake validator. By default the proxy sends none of its own.
             max_crashes: A call raises `OutcomeUnknown` once this many members have died while they had its request.
                 The default, None, means no limit. See `docs/failover.md#a-request-that-ends-its-server`.
+            retry_on: An exception class, or a tuple of them. If a read-only or idempotent method raises one, the call
+                goes to another member. It asks at most five members. By default no exception is retried.
+            hedge_after: Seconds after which a read-only call also goes to a second member. The first result wins. By
+                default a call that is only slow gets no hedge.
+            silence_timeout: Seconds for which a member may answer neither calls nor probes. New calls then avoid it,
+                and calls that may be retried also go elsewhere. Set it above the longest time for which a method holds
+                the GIL. By default this takes about a second.
 
         Returns:
             A `Proxy`. With `cls`, type checkers see it as an instance of that class.
@@ -180,8 +197,9 @@ class Cluster:
         Raises:
             TypeError: `name` is neither a string nor a URI, `cls` is no class, or a typed class has an unsupported
                 hint.
-            ValueError: `timeout` or `max_crashes` is not positive, the serializer is unknown, or `name` is neither a
-                name in this cluster nor a PYRO URI.
+            ValueError: A duration or `max_crashes` is not positive, `silence_timeout` is below 0.1 s, `retry_on` has a
+                `CommunicationError` or `InvalidArgument`, the serializer is unknown, or `name` is neither a name in
+                this cluster nor a PYRO URI.
             PyroError: `name` begins like a URI, but is malformed.
 
         Example:
@@ -190,7 +208,8 @@ class Cluster:
             bank.deposit("joe", 10)
             ```
         """
-        return Proxy(self._client, name, cls, timeout, serializer, handshake, max_crashes)
+        options = check_options(retry_on, hedge_after, silence_timeout)
+        return Proxy(self._client, name, cls, timeout, serializer, handshake, max_crashes, options)
 
     def lookup(self, name: str) -> str:
         """Look up the URI of a name.
@@ -210,6 +229,33 @@ class Cluster:
             PermissionError: The ACL does not allow the request.
         """
         return str(run(self._client.read("lookup", name)))
+
+    def members(self, name: str) -> list[_names.Member]:
+        """List the members of a group, including those that are dead, unready or drained.
+
+        The list is the nodes' own, so it does not show which members this client avoids. A plain name has one member.
+        The members of a replicated Python object are the nodes, which all lead to the same state.
+
+        Args:
+            name: The name of a group. The ACL must allow `lookup` for it.
+
+        Returns:
+            The members.
+
+        Raises:
+            NamingError: The name is unknown.
+            TypeError: `name` is not a string.
+            NotExecuted: No node could answer within the connection's timeout.
+            OutcomeUnknown: A node got the request, and no reply came within the connection's timeout.
+            PermissionError: The ACL does not allow the request.
+
+        Example:
+            ```python
+            for member in cluster.members("prices"):
+                print(member.id, member.alive, member.reason)
+            ```
+        """
+        return run(_names.list_members(self._client, name))
 
     def list(self, prefix: str = "", *, regex: str = "", tag: str = "") -> dict[str, str]:
         """List all names, or those that one filter selects.

@@ -6,6 +6,7 @@ Most calls find an idle connection that needs no check, and do not come here.
 from __future__ import annotations
 
 import contextlib
+import math
 import time
 
 from .._errors import Closed
@@ -14,6 +15,7 @@ from ._call import DESCRIBE, TIMEOUT, Call
 from ._connection import Connection
 from ._group import Group
 from ._member import CONNECT_TIMEOUT, TRANSPORT_ERRORS, Member
+from ._options import NO_OPTIONS
 from ._outcome import Failed
 from ._route import is_offered
 from ._session import KEEPALIVE_TIMEOUT, Session
@@ -68,7 +70,25 @@ def _connect_deadline(group: Group, call: Call, member: Member) -> float:
     if all_are_slow and group.policy.spreads_calls:
         factor *= 2 * len(group.members) - 1  # short rounds over many members would use up the time
     timeout = max(CONNECT_TIMEOUT * factor, member.connect_allowance, _learned_timeout(group, call, member))
-    return min(time.monotonic() + timeout, call.deadline)
+    now = time.monotonic()
+    if call.options is not NO_OPTIONS:
+        timeout = min(timeout, _timeout_of_options(group, call, member, now))
+    return min(now + timeout, call.deadline)
+
+
+def _timeout_of_options(group: Group, call: Call, member: Member, now: float) -> float:
+    """Return for how long a proxy's options let a call connect. It can neither hedge nor read a reply meanwhile."""
+    options, allowance = call.options, member.connect_allowance
+    timeout = max(min(options.hedge_after, options.silence_timeout), allowance) if allowance else math.inf
+    if any(attempt.is_late for attempt in call.attempts):
+        return min(timeout, (call.deadline - now) / 2)  # The first attempt may still succeed.
+
+    is_tied = call.session is not None or call.key_hash is not None or member.is_node
+    if is_tied or call.rounds or call.attempts or not group.policy.spreads_calls:
+        return math.inf
+    # To give up one dial for another would only add to an overload.
+    others = (each for each in group.members if each is not member and each.is_as_near_as(member))
+    return timeout if any(each.is_healthy and each.has_idle_connection for each in others) else math.inf
 
 
 def _learned_timeout(group: Group, call: Call, member: Member) -> float:

@@ -36,7 +36,9 @@ class Metadata:
         self.methods = frozenset[str](meta["methods"])
         self.oneway = frozenset[str](meta["oneway"])
         self.attributes = frozenset[str](meta["attrs"])
-        self.contracts, self.time_limits = _contract.parse(bytes(annotations.get(_annotations.CONTRACTS, b"")))
+        announced = bytes(annotations.get(_annotations.CONTRACTS, b""))
+        self.contracts, self.time_limits = _contract.parse(announced)
+        self.hedged = _contract.parse_hedged(announced) if b" hedged" in announced else frozenset[str]()
         self.sessionless = _annotations.NO_SESSION in annotations
         """Whether the server says that it keeps no instance per connection."""
         self.max_request = int.from_bytes(annotations.get(_annotations.MAX_BYTES, b""), "big")
@@ -49,6 +51,8 @@ class Metadata:
         self.is_package = self.sessionless and not self.max_request
         self.is_replicated = "pc_set_state" in self.methods and self.max_request > 0
         """Whether a node answers for a replicated object."""
+        self.has_shared_state = self.is_replicated or _contract.Contract.NUMBERED in self.contracts.values()
+        """Whether it is a replicated object, in Python or in Go."""
         self.is_forwarded = self.is_replicated or _annotations.FORWARDED in annotations
         self.may_be_release_03 = _annotations.CONTRACTS in annotations and not self.sessionless and not self.max_request
         self.derived: dict[Any, Any] = {}

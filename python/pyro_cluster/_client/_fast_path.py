@@ -16,7 +16,7 @@ from ._attempt import Attempt
 from ._call import Call
 from ._connection import Connection
 from ._group import Group
-from ._member import PROBE_AFTER, TRANSPORT_ERRORS, Member
+from ._member import TRANSPORT_ERRORS, Member
 from ._route import Route
 
 _MAX_SECONDS = 4_000_000  # A longer timeout, in milliseconds, might not fit into the deadline annotation.
@@ -50,7 +50,7 @@ async def first_attempt(group: Group, call: Call, member: Member, now: float) ->
         member.calls.add(call)
         group.metadata = connection.metadata
         if is_sent:
-            until = now + PROBE_AFTER if seconds_left > PROBE_AFTER else call.deadline
+            until = now + call.first_wait if seconds_left > call.first_wait else call.deadline
             received = await connection.stream.receive(until)
             ended = time.monotonic()
             results = connection.take_fast_reply(received, ended, call.typed)
@@ -82,7 +82,7 @@ async def first_attempt(group: Group, call: Call, member: Member, now: float) ->
 
 def _leave_open(call: Call, member: Member, connection: Connection, route: Route, sent: float) -> Attempt:
     attempt = Attempt(member, connection, route.repeatable, sent, call.deadline)
-    call.attempts.append(attempt)
+    call.add_attempt(attempt, route.may_be_hedged)
     return attempt
 
 
@@ -95,7 +95,7 @@ def _request(
         return route.request(call, connection, call.deadline)
 
     annotations = _fast_messages.CALL_ID + call.id if call.id else b""
-    may_push_back = route.offers_pushback and group.has_alternative_to(member)
+    may_push_back = route.offers_pushback and call.key_hash is None and group.has_alternative_to(member)
     if may_push_back:
         annotations += _fast_messages.PUSHBACK
     request = not call.annotations and _fast_messages.write_request(

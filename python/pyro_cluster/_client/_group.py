@@ -49,6 +49,7 @@ class Group:
         # Whether each method has returned an iterator. One that was never sent may do so, and counts as True.
         self.returns_stream: dict[str, bool] = {}
         self.has_warned_of_crashes = False
+        self.checked_options: set[str] = set()  # the options for which a warning has been considered
 
     @PerProcess
     def slots(self) -> Slots:

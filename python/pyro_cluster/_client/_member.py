@@ -68,6 +68,10 @@ def is_denial(error: BaseException) -> bool:
     return isinstance(error, ssl.SSLError) and error.errno == ssl.SSL_ERROR_SSL and "EOF" not in str(error)
 
 
+def _is_pool_full(error: BaseException) -> bool:
+    return isinstance(error, Refused) and "no free workers" in str(error)
+
+
 @contextlib.contextmanager
 def _dialling(stage: Stage) -> Iterator[Dial]:
     """Record how a stage of connecting ends."""
@@ -100,6 +104,7 @@ class Member:
     calls = PerProcess[set[_Named]](lambda _: set())  # the calls in flight
     streams = PerProcess[dict[object, str]](lambda _: {})  # the method of each open iterator
     _next_probe = PerProcess(lambda _: 0.0)
+    _timed_probe = PerProcess(lambda _: (0.0, 0.0))  # the start and the deadline of the latest probe_within
 
     def __init__(self, uri: URI, dialer: Dialer, ip: str | None = None) -> None:
         self.uri = uri
@@ -107,12 +112,14 @@ class Member:
         self.endpoint = None if uri.sockname else Endpoint(uri.host, uri.port, ip)
         self.location: str = join_location(ip, uri.port) if ip else uri.location
         self.backoff = dialer.backoffs.of(self.location, self.object_id)
+        self.id = ""  # its id in the group, by which it gets keys
         self.weight = 1
         self.in_other_zone = False  # the client has a zone, and the server is not in it
         self.fallback = False  # the name server suspects it, or it is a node that was not configured
         self.is_drained = False  # an operator has drained it
         self.answered_at = -math.inf  # the time of its latest answer to a handshake, a ping or a request
         self.ejected = False  # it does not answer this client
+        self.is_only_busy = False  # it is ejected for a timeout or a full pool, and has not missed a probe since
         self.silent_since = math.inf  # the time since which probes have got no answer, not even a refusal
         self.evidence = Evidence.NONE  # what the latest failed probe shows, or else the error that has ejected it
         self.failures = FailureRate()
@@ -134,6 +141,11 @@ class Member:
     @property
     def is_healthy(self) -> bool:
         return not (self.ejected or self.fallback or self.failures.outlier)
+
+    @property
+    def has_idle_connection(self) -> bool:
+        idle = self._pool.servers.get(self.location)
+        return bool(idle and any(connection.owner is self._ref for connection in idle[:]))
 
     @property
     def is_node(self) -> bool:
@@ -266,6 +278,8 @@ class Member:
 
     def eject(self, error: BaseException) -> None:
         """Prefer other members until this one answers a call or a probe."""
+        may_be_busy = isinstance(error, TimeoutError) or _is_pool_full(error)
+        self.is_only_busy = may_be_busy and (self.is_only_busy or not self.ejected)
         if not self.ejected and not self._dialer.runtime.closed:
             self.ejected = True
             self.evidence = evidence_of(error)
@@ -283,8 +297,21 @@ class Member:
         if now >= self._next_probe and not self._dialer.runtime.closed:
             deadline = now + max(CONNECT_TIMEOUT, self.connect_allowance)
             self._next_probe = deadline + _PROBE_INTERVAL
-            with contextlib.suppress(RuntimeError):  # no thread can start, as in an atexit handler
-                self._dialer.runtime.spawn(self._probe(deadline), f"probe of {self.uri}")
+            self._spawn_probe(deadline)
+
+    def probe_within(self, seconds: float) -> None:
+        """Probe with a timeout of the caller's, unless such a probe is still waiting for its answer."""
+        now = time.monotonic()
+        began, deadline = self._timed_probe
+        is_waiting = now < deadline and self.answered_at <= began
+        if not is_waiting and not self._dialer.runtime.closed:
+            deadline = now + max(seconds, self.connect_allowance)
+            self._timed_probe = now, deadline
+            self._spawn_probe(deadline)
+
+    def _spawn_probe(self, deadline: float) -> None:
+        with contextlib.suppress(RuntimeError):  # no thread can start, as in an atexit handler
+            self._dialer.runtime.spawn(self._probe(deadline), f"probe of {self.uri}")
 
     async def _probe(self, deadline: float) -> None:
         allowed = deadline - time.monotonic()
@@ -332,3 +359,4 @@ class Member:
         elif evidence is Evidence.NONE:
             self.silent_since = min(self.silent_since, time.monotonic())
         self.eject(error)
+        self.is_only_busy = _is_pool_full(error)

@@ -213,6 +213,7 @@ class NamedGroup(Group):
             for normal_form, (uri, entry) in self._listed.items():
                 for ip in self._addresses.of(uri.host):
                     member = known.pop((normal_form, ip), None) or Member(uri, self.dialer, ip)
+                    member.id = entry.get("id") or normal_form
                     member.weight = max(entry["weight"], 1)
                     member.fallback = not entry["alive"]
                     member.is_drained = (entry.get("reason") or "").startswith("drained")

@@ -21,6 +21,7 @@ class Outcome(enum.Enum):
     PUSHED_BACK = "it did not run, since no worker is free; it may queue here if no other member has one"
     BUSY = "it did not run, since the server cannot take it now"
     UNAVAILABLE = "it did not run, since the server cannot serve now"
+    DECLINED = "it had no effect, since the method has raised Unavailable"
     REJECTED = "it did not run, and no other member would take it either"
 
     UNKNOWN = "it may have run"
@@ -48,6 +49,8 @@ def classify(flags: int, annotations: Container[str], value: object) -> Outcome:
         return Outcome.UNKNOWN if is_cut_off else Outcome.RAISED
     if _annotations.PUSHBACK in annotations:
         return Outcome.PUSHED_BACK
+    if code_of(value) == Code.UNAVAILABLE:
+        return Outcome.DECLINED
     if is_cut_off:
         return Outcome.UNAVAILABLE
     return Outcome.BUSY if isinstance(value, errors.DaemonError | TimeoutError) else Outcome.REJECTED
@@ -68,6 +71,13 @@ class Failed(Exception):
         # The call keeps the error. Its traceback leads back to the call, and that cycle would keep the arguments.
         error.__traceback__ = error.__context__ = None
         self.error, self.may_have_run, self.repeatable = error, may_have_run, repeatable
+
+
+class Declined(Exception):
+    """A live member has answered with an exception, and another member may do better."""
+
+    def __init__(self, error: BaseException, *, has_run: bool) -> None:
+        self.error, self.has_run = error, has_run
 
 
 class Pushback(Exception):

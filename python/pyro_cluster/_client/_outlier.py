@@ -31,6 +31,10 @@ class FailureRate:
         self._unanswered_at = 0.0
         self._streaks: dict[str, int] = {}  # by method, the number of calls that have raised in a row
 
+    @property
+    def is_hung(self) -> bool:
+        return self._unanswered >= _HUNG_AFTER
+
     def succeed(self, sent: float) -> None:
         self._samples += 1
         self._unanswered = 0
@@ -60,8 +64,7 @@ class FailureRate:
             return
         relapse = self.outlier or now < self._next_trial + _MAX_PENALTY
         has_better_peer = any(peer._succeeded_at > previous and self._is_worse_than(peer) for peer in group)
-        is_hung = self._unanswered >= _HUNG_AFTER
-        self.outlier = has_better_peer or (is_hung and has_spare_zone)
+        self.outlier = has_better_peer or (self.is_hung and has_spare_zone)
         if self.outlier:
             self._penalty = min(max(2 * self._penalty, _MIN_PENALTY), _MAX_PENALTY) if relapse else _MIN_PENALTY
             self._ejected_at, self._next_trial = now, now + self._penalty

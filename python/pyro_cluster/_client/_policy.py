@@ -50,6 +50,9 @@ class Policy:
     def note_failure(self, attempt: Attempt, members: list[Member]) -> None:
         """The attempt has got no answer, or none in time."""
 
+    def note_late(self, attempt: Attempt, members: list[Member]) -> None:
+        """The attempt has exceeded ``hedge_after``. Unlike a failure, that never makes a client leave its zone."""
+
 
 class Balanced(Policy):
     """The policy for a name. It spreads the calls, and avoids a member that fails far more often than its peers."""
@@ -96,11 +99,19 @@ class Balanced(Policy):
         attempt.member.failures.note_no_answer(attempt.sent)
         self._count_failure(attempt, members)
 
+    def note_late(self, attempt: Attempt, members: list[Member]) -> None:
+        near = [member for member in members if member.is_as_near_as(attempt.member)]
+        self._count_failure(attempt, near)
+        attempt.is_late = True
+
     def _count_failure(self, attempt: Attempt, members: list[Member]) -> None:
         failures = attempt.member.failures
-        was_outlier = failures.outlier
         spares = (member for member in members if member.in_other_zone and member.is_healthy)
         has_spare_zone = not attempt.member.in_other_zone and any(spares)
+        is_counted = attempt.is_late and not (has_spare_zone and failures.is_hung)
+        if is_counted:
+            return
+        was_outlier = failures.outlier
         failures.fail(attempt.sent, (member.failures for member in members), has_spare_zone)
         if failures.outlier and not was_outlier:
             log.warning("%s fails far more often than the other members, and gets few calls", attempt.member.uri)

@@ -20,12 +20,15 @@ from .._contract import Contract, declared
 from .._io._runtime import run
 from .._server._expose import Interface, is_typed
 from ._blocks import Blocks
+from ._by_key import hash_of_key
 from ._call import DESCRIBE, GET_ATTRIBUTE, SET_ATTRIBUTE, Call, Method
 from ._calling import make_call
 from ._core import Client, check_timeout
 from ._crashes import check_max_crashes
 from ._group import Group
+from ._idle_options import warn_of_idle_options
 from ._iterator import AsyncRemoteIterator, RemoteIterator
+from ._options import NO_OPTIONS, Options
 
 if TYPE_CHECKING:
     import typing_extensions
@@ -68,11 +71,22 @@ async def _call_typed(group: Group, call: Call, signature: Signature) -> Any:
         raise
 
 
+async def _call_with_options(
+    group: Group, call: Call, signature: Signature | None, options: Options, declared: dict[str, Contract]
+) -> Any:
+    call.apply(options)
+    try:
+        return await (_call_typed(group, call, signature) if signature else make_call(group, call))
+    finally:
+        warn_of_idle_options(group, options, declared)
+
+
 class _Base:
     _group: Group
     _blocks: Blocks
     _timeout: float
     _max_crashes: float
+    _options: Options
     _methods: dict[str, Contract]  # the contracts of the class's methods, if the caller gave a class
     _signatures: dict[tuple[str, str], Signature]  # the signatures of the class, if it is typed
 
@@ -85,6 +99,7 @@ class _Base:
         serializer: str | None = None,
         handshake: object = None,
         max_crashes: int | None = None,
+        options: Options = NO_OPTIONS,
     ) -> None:
         """Internal: use `Cluster.proxy` to get a proxy."""
         if cls is not None and not inspect.isclass(cls):
@@ -94,6 +109,7 @@ class _Base:
             _blocks=Blocks(),
             _timeout=client.timeout if timeout is None else check_timeout(timeout),
             _max_crashes=check_max_crashes(max_crashes),
+            _options=options,
             _methods={} if cls is None else _declared(cls),
             _signatures={} if cls is None else _signatures(cast(Hashable, cls)),
         )
@@ -109,6 +125,7 @@ class _Base:
             _blocks=blocks,
             _timeout=self._timeout,
             _max_crashes=self._max_crashes,
+            _options=self._options,
             _methods=self._methods,
             _signatures=self._signatures,
         )
@@ -135,9 +152,10 @@ class _Base:
         declared = self._methods.get(method, Contract.PLAIN)
         session = self._blocks.session()
         call = Call(Method.of(method, args, declared), args, kwargs, self._timeout, session, self._max_crashes)
-        if self._signatures and (signature := self._signatures.get((method, call.name))):
-            return _call_typed(self._group, call, signature)
-        return make_call(self._group, call)
+        signature = self._signatures.get((method, call.name)) if self._signatures else None
+        if self._options is not NO_OPTIONS:
+            return _call_with_options(self._group, call, signature, self._options, self._methods)
+        return _call_typed(self._group, call, signature) if signature else make_call(self._group, call)
 
     def _starter(self, name: str) -> _Starter:
         """Return a function that begins the calls of a method, with all that they share looked up once.
@@ -145,12 +163,14 @@ class _Base:
         The proxy caches the function, so the function must not refer to the proxy: that would be a reference cycle.
         """
         group, timeout, session = self._group, self._timeout, self._blocks.session
-        max_crashes = self._max_crashes
+        max_crashes, options, declared = self._max_crashes, self._options, self._methods
         method = Method(name, name, self._methods.get(name, Contract.PLAIN))
         signature = self._signatures.get((name, name))
 
         def begin(args: tuple[Any, ...], kwargs: dict[str, Any]) -> Coroutine[Any, Any, Any]:
             call = Call(method, args, kwargs, timeout, session(), max_crashes)
+            if options is not NO_OPTIONS:
+                return _call_with_options(group, call, signature, options, declared)
             return _call_typed(group, call, signature) if signature else make_call(group, call)
 
         return begin
@@ -307,6 +327,8 @@ class AsyncProxy(_Base, Generic[T]):
         ```
     """
 
+    _generators: tuple[str, ...] = ()  # the methods that a stub offers as async generators
+
     async def __aenter__(self) -> Self:
         return self._enter()
 
@@ -364,13 +386,56 @@ def stub(proxy: AsyncProxy, cls: Any) -> Any:
     """Make a proxy behave as type checkers expect of an instance of a class with async methods."""
     for name, method in Interface.of(cls).methods.items():
         if inspect.isasyncgenfunction(method) or _returns_async_iterator(method):
-            vars(proxy)[name] = functools.partial(_items, _AsyncMember(proxy, name))
+            _add_generator(proxy, name)
         elif not inspect.iscoroutinefunction(method):
             raise TypeError(
                 f"{cls.__name__}.{name} is not async: pass a Protocol with async methods, "
                 f"or use `await proxy[{cls.__name__}.{name}](...)`"
             )
     return proxy
+
+
+def _add_generator(proxy: AsyncProxy, name: str) -> None:
+    """Let callers iterate over the result of a method without awaiting it first."""
+    vars(proxy)[name] = functools.partial(_items, _AsyncMember(proxy, name))
+    vars(proxy)["_generators"] = (*proxy._generators, name)
+
+
+def by_key(proxy: R, key: str) -> R:
+    """Return a proxy whose calls go to the member of a group that has a key.
+
+    All clients, in Python and in Go, send a key to the same member while that member is alive, and otherwise to the
+    same substitute. When a member joins or leaves, only the keys that it gains or loses move. Their state does not move
+    with them. A member that is slow, busy or raises keeps its keys, so `retry_on` and `hedge_after` do not apply.
+
+    Keys follow the member's id, so give each server a stable one with `serve(..., member=...)`.
+
+    Args:
+        proxy: A proxy or a stub for the name of a group. The result does not share its `with` blocks.
+        key: What the calls have in common, such as the name of a user.
+
+    Returns:
+        A proxy of the same type, with the same options and connections. It is cheap enough to make for each call.
+
+    Raises:
+        TypeError: `proxy` is not a proxy, or `key` is not a string.
+
+    Example:
+        ```python
+        carts = cluster.proxy("carts", Carts)
+        pc.by_key(carts, user).add(user, "tea")
+        ```
+    """
+    if not isinstance(proxy, _Base):
+        raise TypeError(f"want a proxy from Cluster.proxy or Cluster.stub, got {proxy!r}")
+    if not isinstance(key, str):
+        raise TypeError(f"the key must be a string, so that all clients hash it alike, got {key!r}")
+    keyed = proxy._twin(Blocks())  # The original's session may be at another member.
+    vars(keyed)["_options"] = proxy._options._replace(key_hash=hash_of_key(key))
+    if isinstance(proxy, AsyncProxy):
+        for name in proxy._generators:
+            _add_generator(cast(AsyncProxy, keyed), name)
+    return cast(R, keyed)
 
 
 def _returns_async_iterator(method: Any) -> bool:

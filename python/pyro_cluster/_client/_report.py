@@ -9,6 +9,7 @@ import time
 from .._errors import Closed, NotExecuted, OutcomeUnknown
 from .._tally import Tally, class_name
 from ._call import Call
+from ._options import is_denied_call
 
 _INTERVAL = 1.0  # seconds between two reports, at least
 _LATE_AFTER = 0.5  # seconds after which a cancelled call counts as late, as it does at a server
@@ -24,7 +25,7 @@ class Failures:
         self._failed = self._reported = -math.inf
 
     def count(self, call: Call, error: BaseException) -> None:
-        if isinstance(error, Closed) or (call.has_raised and not _is_denial(error)):
+        if isinstance(error, Closed) or (call.has_raised and not is_denied_call(error)):
             return
         if isinstance(error, Exception):
             name = class_name(error)
@@ -55,7 +56,3 @@ class Failures:
     def _drop_stale(self) -> None:
         if time.monotonic() - self._failed > _MAX_AGE:
             self._classes, self._unreadable = Tally(), 0
-
-
-def _is_denial(error: BaseException) -> bool:
-    return type(error) is PermissionError and " may not call:" in str(error)

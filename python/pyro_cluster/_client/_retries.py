@@ -13,12 +13,14 @@ from .._errors import Closed
 from .._io._runtime import is_deadline, log
 from ._attempt import Attempt
 from ._balancer import nearest
+from ._by_key import pick_by_key
 from ._call import Call
 from ._connection import Refused
 from ._crashes import Crashes
+from ._declines import Declines
 from ._group import Group
 from ._member import CONNECT_TIMEOUT, PROBE_AFTER, Member, is_denial
-from ._outcome import Failed
+from ._outcome import Declined, Failed
 from ._session import KEEPALIVE_TIMEOUT
 
 # The backoff, in seconds, after all members have failed. It is short, so that a new leader is found soon.
@@ -41,6 +43,7 @@ class Retries:
     A call that surely did not run goes to the next member. One that may have run does so only if its contract and the
     group's budget allow it. When all members have failed, the next round begins after a pause, until the deadline.
     An attempt at a silent member stays open beside the next one, which is a *hedge*, and the first reply wins.
+    With ``hedge_after``, an attempt that is merely slow gets a hedge too.
     """
 
     def __init__(self, group: Group, call: Call) -> None:
@@ -51,6 +54,18 @@ class Retries:
         self._crashes = Crashes(group.runtime)
         self._paid = 0  # repeats that a budget has allowed
         self._is_retry_paid = False
+        self._declines = Declines(group, call)
+        self.hedge: Member | None = None
+        """The member that has got the hedge of ``hedge_after``."""
+
+    def note_decline(self, member: Member, declined: Declined) -> None:
+        call = self._call
+        call.note_error(member, declined.error)
+        if declined.has_run:
+            call.note_raised(declined.error)
+        self._tried.append(member)
+        self._failed_at = time.monotonic()
+        self._declines.members.append(member)
 
     async def note_failure(self, member: Member, attempt: Attempt | None, failed: Failed) -> None:
         """Raise if the call must end. ``attempt`` is None if no request has waited for its reply."""
@@ -123,6 +138,7 @@ class Retries:
         """Refund the token of a retry that has got an answer."""
         if self._is_retry_paid:
             self._group.retry_budget.give_back()
+        self._declines.refund()
 
     async def next_member(self) -> Member | None:
         """Return the member for the next attempt, or None to go on waiting for the open ones. Raise to end the call."""
@@ -134,8 +150,10 @@ class Retries:
         group, call = self._group, self._call
         while not group.runtime.closed:
             if call.attempts:
-                return self._member_for_hedge()
+                return self._member_for_slow_attempt() or self._member_for_hedge()
             await self._limit_crashes()
+            if self._declines.members:
+                return self._member_after_decline()
             if time.monotonic() >= call.deadline:
                 raise call.timed_out(group.name)
             member = self._pick(self._tried)
@@ -148,14 +166,26 @@ class Retries:
 
         # Watches and renewals end at Closed, and their reads run no method of the application.
         is_own_read = group.policy.calls_nodes and call.method.declared is Contract.READ_ONLY
-        if call.maybe_ran and not is_own_read:
+        has_run = call.maybe_ran or call.raised is not None
+        if has_run and not is_own_read:
             raise call.failure(group.name, str(Closed()))
         raise Closed
 
+    def _member_after_decline(self) -> Member:
+        """Return a member that the call has not asked. If there is none, the caller gets the error at once."""
+        ejected = [member for member in self._group.members if member.ejected]
+        member = self._pick([*self._tried, *ejected])
+        if member is None or not self._declines.allow_another() or not self._pay(is_hedge=False):
+            raise self._declines.failure()
+        return member
+
     def _pick(self, excluded: list[Member]) -> Member | None:
         group, call = self._group, self._call
+        excluded = [*excluded, *self._declines.members]
         if call.session and (own := call.session.member_for(call)):
             return None if own in excluded else own
+        if call.key_hash is not None:
+            return pick_by_key(group.members, call.key_hash, excluded)
         unfit = {*excluded, *call.waits}
         busy = nearest([member for member in group.members if member in call.waits and member not in excluded])
         # A member that is busy with another method might raise just the same.
@@ -240,6 +270,31 @@ class Retries:
         with contextlib.suppress(Closed):  # next_member reports it, with the outcome so far
             await self._group.runtime.sleep(min(jittered, self._call.deadline - time.monotonic()))
 
+    def _member_for_slow_attempt(self) -> Member | None:
+        """Count an attempt that has exceeded ``hedge_after`` against its member, and return a member for its hedge."""
+        group, call, now = self._group, self._call, time.monotonic()
+        slow = call.attempts[0]
+        if now >= slow.late_at:
+            slow.late_at = math.inf
+            has_queued = call.queues_at is not None
+            if not has_queued and not group.returns_stream.get(call.name):
+                group.policy.note_late(slow, group.members)
+
+        has_hedge = len(call.attempts) > 1 or (self.hedge is not None and self.hedge not in call.waits)
+        may_risk_member = len(self._crashes.locations) + 1 < call.max_crashes
+        if not slow.is_late or has_hedge or not may_risk_member or now >= call.deadline:
+            return None
+        asked = {slow.member, *self._tried, *self._declines.members, *call.waits}
+        candidates = [
+            member
+            for member in group.subset.members or group.members
+            if member not in asked and member.is_healthy and member.is_as_near_as(slow.member)
+        ]
+        if not candidates or not self._pay(is_hedge=True):
+            return None
+        self.hedge = group.policy.pick(candidates, call.name)
+        return self.hedge
+
     def _member_for_hedge(self) -> Member | None:
         """Return a member for a hedge, if all members with an open attempt are unresponsive."""
         call, members, now = self._call, self._group.members, time.monotonic()
@@ -293,6 +348,8 @@ class Retries:
     def _is_overdue(self, now: float) -> bool:
         """Report whether the call takes much longer than others of its method, or cannot afford to wait for that."""
         call = self._call
+        if self._silence_timeout(call.attempts[-1]) < math.inf:
+            return True
         longest = self._group.slots.admission.estimate(call.name, now).longest
         return now - call.attempts[-1].sent >= min(_OVERDUE_FACTOR * longest, _MAX_OVERDUE_SHARE * call.timeout)
 
@@ -302,10 +359,30 @@ class Retries:
         if all(member is attempts[0].member for member in self._group.members):
             return False
         for attempt in attempts:
+            self._probe(attempt, now)  # also for a plain call, so that new calls avoid a server that hangs
+        return all(attempt.repeatable and self._is_silent(attempt, now) for attempt in attempts)
+
+    def _silence_timeout(self, attempt: Attempt) -> float:
+        """Return the proxy's ``silence_timeout``, or infinity if the default rules apply, as for sessions and nodes."""
+        keeps_defaults = attempt.connection.pinned or attempt.is_at_node
+        return math.inf if keeps_defaults else self._call.options.silence_timeout
+
+    def _probe(self, attempt: Attempt, now: float) -> None:
+        member, timeout = attempt.member, self._silence_timeout(attempt)
+        if timeout == math.inf or member.ejected:
             if now - attempt.sent >= PROBE_AFTER:
-                attempt.member.probe()  # also for a plain call, so that new calls avoid a server that hangs
-        overdue = now - CONNECT_TIMEOUT
-        return all(attempt.repeatable and attempt.is_suspect() and attempt.sent <= overdue for attempt in attempts)
+                member.probe()
+        elif now - max(attempt.sent, member.answered_at) >= timeout / 3:
+            member.probe_within(2 * timeout / 3)
+
+    def _is_silent(self, attempt: Attempt, now: float) -> bool:
+        timeout = self._silence_timeout(attempt)
+        if timeout == math.inf:
+            has_waited = attempt.sent <= now - CONNECT_TIMEOUT
+        else:
+            # A call that was sent to a member which was already silent need not wait for all of the timeout again.
+            has_waited = now - attempt.member.answered_at >= timeout and now - attempt.sent >= timeout / 3
+        return has_waited and attempt.is_suspect()
 
 
 def _may_be_only_busy(attempt: Attempt, now: float) -> bool:

@@ -46,6 +46,7 @@ class Route:
         "allows_fast_path",
         "contract",
         "is_numbered",
+        "may_be_hedged",
         "offers_pushback",
         "oneway",
         "repeatable",
@@ -59,6 +60,9 @@ class Route:
         self.is_numbered = contract is Contract.NUMBERED and not self.oneway
         """Whether a call gets an idempotency key."""
         self.repeatable = self.is_numbered or contract in (Contract.IDEMPOTENT, Contract.READ_ONLY)
+        is_declared_hedged = contract is Contract.IDEMPOTENT and method.name in metadata.hedged
+        self.may_be_hedged = contract is Contract.READ_ONLY or is_declared_hedged
+        """Whether ``hedge_after`` applies. The loser of an idempotent call could undo the caller's next write."""
         self.offers_pushback = metadata.offers_pushback and not self.oneway and not self.is_numbered
         self.time_limit = metadata.time_limits.get(method.name)
         needs_more = self.oneway or self.time_limit is not None or method.request == DESCRIBE

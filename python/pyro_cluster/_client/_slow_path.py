@@ -26,7 +26,7 @@ from ._connection import Connection, Metadata
 from ._group import Group
 from ._iterator import AsyncRemoteIterator
 from ._member import TRANSPORT_ERRORS, Member
-from ._outcome import RAISED, RETURNED, Failed, Outcome, Pushback, classify
+from ._outcome import RAISED, RETURNED, Declined, Failed, Outcome, Pushback, classify
 from ._retries import Retries
 from ._route import Route, contract_for, is_offered
 from ._tracer import Ending
@@ -53,12 +53,15 @@ class SlowPath:
             try:
                 if member is not None and (metadata := await self._send(member)):
                     return metadata if call.method.request == DESCRIBE else None
-                if call.attempts and (ended := await first_ended(call.attempts, waiting_since)):
+                if call.attempts and (ended := await first_ended(call.attempts, call.check_every, waiting_since)):
                     member = ended.member
                     return self._conclude_traced(ended) if tracer else self._conclude(ended)
             except Failed as failed:
                 assert member is not None
                 await self._begin_retries().note_failure(member, ended, failed)
+            except Declined as declined:
+                assert member is not None
+                self._begin_retries().note_decline(member, declined)
             except Pushback as pushed_back:
                 assert member is not None
                 call.waits = {**call.waits, member: pushed_back.with_traceback(None)}
@@ -116,7 +119,7 @@ class SlowPath:
                 attempt.error = error
             if group.tracer:
                 group.tracer.sent(call, member, expects_reply=True)
-            call.attempts.append(attempt)
+            call.add_attempt(attempt, route.may_be_hedged)
             has_attempt = True
             return None
         finally:
@@ -182,7 +185,7 @@ class SlowPath:
     def _others_may_offer(self, lacking: Member) -> bool:
         """Report whether another member may have the method, as during a rolling upgrade."""
         group, call = self._group, self._call
-        if not group.policy.spreads_calls or call.name.startswith("__"):
+        if not group.policy.spreads_calls or call.key_hash is not None or call.name.startswith("__"):
             return False
         return any(_may_offer(call, member) for member in group.members if member is not lacking)
 
@@ -191,7 +194,7 @@ class SlowPath:
         call = self._call
         if route.contract:
             route.identify(call, self._group.keys)
-        elif call.maybe_ran:
+        elif call.maybe_ran or call.raised is not None:
             raise Failed(errors.ProtocolError("this server does not allow the call to be repeated"))
 
         if route.time_limit is not None:
@@ -201,12 +204,17 @@ class SlowPath:
             limit = min(limit, now + call.wait + call.attempt_timeout * call.timeout_factor)
 
         # Each member is asked once to push back if it is busy, the last one too.
-        may_ask = route.offers_pushback and not connection.pinned and member not in call.waits
-        may_push_back = may_ask and self._group.has_alternative_to(member)
+        is_tied = connection.pinned or call.key_hash is not None
+        may_ask = route.offers_pushback and not is_tied and member not in call.waits
+        may_push_back = may_ask and (self._is_hedge_for_slowness(member) or self._group.has_alternative_to(member))
         try:
             return route.request(call, connection, limit, may_push_back), limit
         except errors.ProtocolError as error:
             self._reject(member, error)
+
+    def _is_hedge_for_slowness(self, member: Member) -> bool:
+        """Report whether a member has the hedge of ``hedge_after``, while the first attempt is still open."""
+        return self._retries is not None and self._retries.hedge is member and bool(self._call.attempts)
 
     def _conclude_traced(self, attempt: Attempt) -> Any:
         assert self._group.tracer is not None
@@ -240,17 +248,26 @@ class SlowPath:
                 value = connection.decode(reply, call.typed)
             except NotUnpacked:
                 raise
-            except Exception:
+            except Exception as error:
+                if self._is_hedge_for_slowness(member):
+                    raise Declined(error, has_run=True) from None
                 call.has_raised = bool(reply.flags & FLAGS_EXCEPTION)
                 call.has_returned = not call.has_raised
                 raise
             outcome = classify(reply.flags, reply.annotations, value)
             if outcome is RETURNED:
                 member.failures.end_streak(call.name)
-                group.policy.note_result(attempt.member, attempt.sent)
+                if attempt.is_late:
+                    member.failures.note_answer()
+                else:
+                    group.policy.note_result(member, attempt.sent)
             elif outcome is RAISED:
                 member.failures.extend_streak(call.name)
                 group.policy.note_exception(attempt, group.members)
+                value = with_remote_traceback(as_received(value, call.name), member.location)
+                if self._goes_on_after(attempt, value):
+                    member.readmit()
+                    raise Declined(value, has_run=True)
             elif outcome is Outcome.ITERATOR:
                 value = self._iterator(attempt)
                 keeps_connection = True
@@ -262,8 +279,16 @@ class SlowPath:
                 member.release(connection)
         if outcome is RAISED:
             call.has_raised = True
-            raise with_remote_traceback(as_received(value, call.name), member.location)
+            raise value
         return value
+
+    def _goes_on_after(self, attempt: Attempt, error: BaseException) -> bool:
+        """Report whether the call continues after an exception of its method."""
+        call = self._call
+        if self._is_hedge_for_slowness(attempt.member):
+            return True  # A hedge must not fail a call that would have succeeded without it.
+        is_covered = call.options.retries(error) and attempt.repeatable
+        return is_covered and self._group.policy.spreads_calls and call.may_move_from(attempt)
 
     def _iterator(self, attempt: Attempt) -> AsyncRemoteIterator:
         call, group, policy = self._call, self._group, self._group.policy
@@ -289,7 +314,7 @@ class SlowPath:
         if self._retries is not None:
             self._retries.note_answer()
             for other in call.attempts:
-                if other.sent < attempt.sent:
+                if other.sent < attempt.sent and not other.is_late:
                     group.policy.note_failure(other, group.members)
 
         annotations = attempt.reply.annotations
@@ -306,6 +331,11 @@ class SlowPath:
             case Outcome.PUSHED_BACK:
                 attempt.member.readmit()
                 raise Pushback(attempt.reply.annotations[_annotations.PUSHBACK])
+            case Outcome.DECLINED:
+                attempt.member.readmit()
+                attempt.member.failures.extend_streak(self._call.name)
+                self._group.policy.note_exception(attempt, self._group.members)
+                raise Declined(with_remote_traceback(error, attempt.member.location), has_run=False)
             case Outcome.BUSY | Outcome.UNAVAILABLE:
                 raise Failed(error)
             case Outcome.UNKNOWN:
@@ -319,7 +349,7 @@ class SlowPath:
         call = self._call
         if call.attempts:
             raise Failed(error) from None
-        if not call.maybe_ran:
+        if not call.maybe_ran and call.raised is None:
             raise error from None
         call.note_error(member, error)
         raise call.failure(self._group.name, "its repetition was rejected")

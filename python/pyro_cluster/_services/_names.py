@@ -40,6 +40,47 @@ class Change:
     reason: str
 
 
+@dataclass(frozen=True)
+class Member:
+    """A member of a group, as the nodes know it. `Cluster.members` returns these.
+
+    Attributes:
+        id: The member's id, which is its URI unless the server has chosen one.
+        uri: The URI of its object.
+        zone: Its zone, or an empty string.
+        weight: Its share of the calls, relative to the other members.
+        alive: Whether it gets calls. This is false while it is dead, unready or drained.
+        standby: Whether it waits for the active member of an active/standby group to fail.
+        reason: Why it is not alive, or an empty string.
+    """
+
+    id: str
+    uri: str
+    zone: str
+    weight: int
+    alive: bool
+    standby: bool
+    reason: str
+
+
+async def list_members(client: Client, name: str) -> list[Member]:
+    if not isinstance(name, str):
+        raise TypeError(f"want the name of a group, got {name!r}")
+    group = await client.read("members", str.__str__(name))
+    return [
+        Member(
+            id=entry.get("id") or entry["uri"],
+            uri=entry["uri"],
+            zone=entry.get("zone") or "",
+            weight=max(entry["weight"], 1),
+            alive=entry["alive"],
+            standby=bool(entry.get("standby")),
+            reason=entry.get("reason") or "",
+        )
+        for entry in group["members"]
+    ]
+
+
 def _check_filters(**filters: str) -> None:
     if sum(map(bool, filters.values())) > 1:
         raise ValueError(f"give at most one of {', '.join(filters)}")

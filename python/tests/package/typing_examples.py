@@ -52,6 +52,9 @@ async def concurrent(cluster: pc.aio.Cluster) -> None:
 
     stub = cluster.stub("shop", AsyncShop)
     assert_type(await stub.price("tea"), Decimal)
+    assert_type(await pc.by_key(stub, "ann").price("tea"), Decimal)
+    assert_type(await pc.by_key(shop, "ann")[Shop.price]("tea"), Decimal)
+    assert_type(await cluster.members("shop"), list[pc.Member])
     await stub.prize("tea")  # type: ignore[attr-defined]
     await stub.price(1)  # type: ignore[arg-type]
 

@@ -55,6 +55,7 @@ class ScriptedGroup(World):
     """Member number n takes ``seconds[n]`` for a call, and then raises ``errors[n]()`` unless that is None."""
 
     service = Shop
+    node = "127.0.0.1:9090"
 
     def __init__(self, monkeypatch, members=3, **options):
         self.seconds, self.errors, self.runs = [0.005] * members, [None] * members, []

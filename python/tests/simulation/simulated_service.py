@@ -94,6 +94,7 @@ class World:
     """A group and its clients. With ``computes``, methods hold the GIL; otherwise they wait, as for a database."""
 
     service = Service
+    node = "127.0.0.1:1"  # The first member has this address too, and so counts as a node.
 
     def __init__(self, monkeypatch, seed, members, max_concurrency=None, computes=False, **client_options):
         self.scheduler = scheduler = Scheduler(monkeypatch)
@@ -148,7 +149,7 @@ class World:
 
     def client(self, number):
         if number not in self._clients:
-            client = Client(_config.load("127.0.0.1:1"), Runtime(self.scheduler, self._accept), **self._client_options)
+            client = Client(_config.load(self.node), Runtime(self.scheduler, self._accept), **self._client_options)
             client._directory = Directory(self._members)
             client.group("it").policy.random.seed(self.rng.random())
             self._clients[number] = client

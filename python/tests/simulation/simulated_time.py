@@ -26,6 +26,7 @@ class Scheduler:
         self.now = 1000.0
         self._timers, self._order = [], itertools.count()
         self._main, self._threads = greenlet.getcurrent(), []
+        self.unstarted = set()  # coroutines that would cause a warning unless they are closed
         own_thread, real_clock = threading.get_ident(), time.monotonic
         monkeypatch.setattr(
             time, "monotonic", lambda: self.now if threading.get_ident() == own_thread else real_clock()
@@ -61,6 +62,8 @@ class Scheduler:
         for thread in self._threads:
             while thread:
                 thread.throw()
+        for coroutine in self.unstarted:
+            coroutine.close()
         type(current_context).__init__(current_context)
 
 
@@ -242,7 +245,10 @@ class Runtime:
         return _RuntimeEvent(self._scheduler, self)
 
     def spawn(self, work, name, on_end=None):
+        self._scheduler.unstarted.add(work)
+
         def main():
+            self._scheduler.unstarted.remove(work)
             try:
                 run(work)
             finally:
