@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/core/internal/traceback"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/memberstats"
 	"github.com/pyro-cluster/pyro-cluster/internal/protocol/errcode"
@@ -215,6 +216,16 @@ func (o *observation) fails(object string, e *python.Exception) {
 	if e.Is(python.PermissionError) && strings.Contains(e.Text(), " may not call:"+object+".") {
 		o.metered.Deny()
 	}
+}
+
+// failsWith is like fails, for the error of a method.  A call that was refused with [Unavailable] counts
+// as one that raised, because the status takes calls that were not executed for an overload.
+func (o *observation) failsWith(object string, err error) {
+	if unavailable, ok := errcode.AsUnavailable(err); ok {
+		o.fails(object, unavailable.Counted())
+		return
+	}
+	o.fails(object, traceback.Exception(err))
 }
 
 var errGoexit = errors.New("the method has called runtime.Goexit")

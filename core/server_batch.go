@@ -10,7 +10,8 @@ import (
 )
 
 // runBatch runs calls until one fails, and makes its exception the last result.  An unknown method
-// fails the whole batch (Pyro5 server.py, handleRequest).
+// fails the whole batch (Pyro5 server.py, handleRequest).  So does [Unavailable], if no earlier call
+// has run.
 func (o *object) runBatch(call *servedCall, calls []any) (any, error) {
 	results := make([]any, 0, len(calls))
 	for len(calls) > 0 {
@@ -26,6 +27,9 @@ func (o *object) runBatch(call *servedCall, calls []any) (any, error) {
 			}
 		}
 		results = append(results, more...)
+		if _, isUnavailable := errcode.AsUnavailable(err); isUnavailable && len(results) == 0 {
+			return nil, err
+		}
 		if err != nil {
 			if call.conn != nil {
 				call.conn.daemon.callFailed(call, err)

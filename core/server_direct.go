@@ -106,7 +106,7 @@ func (dp *dispatcher) callDirect(r *incoming) (goesOn bool) {
 	}
 	if r.Flags&wire.FlagOneway != 0 {
 		if err := dp.callOneway(call, &r.args); err != nil {
-			observed.fails(call.served().info.Object, traceback.Exception(err))
+			observed.failsWith(call.served().info.Object, err)
 		}
 		observed.report(0)
 		return true

@@ -175,7 +175,7 @@ func (dp *dispatcher) startOneway(call *servedCall, o *object, r python.Request,
 		call.takeCancel()()
 		if err != nil {
 			d.callFailed(call, err)
-			call.observation.fails(call.info.Object, traceback.Exception(err))
+			call.observation.failsWith(call.info.Object, err)
 			d.logUnseen(call, err)
 		}
 	})

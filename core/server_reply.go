@@ -103,6 +103,10 @@ func (dp *dispatcher) replyError(call *servedCall, m wire.Message, s python.Seri
 	if refusal, ok := err.(*notrun.Error); ok {
 		err, a = refusal.Err, notExecuted
 	}
+	unavailable, isUnavailable := errcode.AsUnavailable(err)
+	if isUnavailable {
+		err, a = dp.conn.daemon.refusalOf(call, unavailable), notExecuted
+	}
 	_, rejected := a[wire.AnnotationNotExecuted]
 	sent := err
 	if !rejected {
@@ -110,11 +114,13 @@ func (dp *dispatcher) replyError(call *servedCall, m wire.Message, s python.Seri
 	}
 	e := traceback.Exception(sent, dp.conn.daemon.sourceOf(call)...)
 	call.observation.fails(call.info.Object, e)
-	if rejected {
+	if isUnavailable {
+		call.observation.failsWith(call.info.Object, unavailable)
+	} else if rejected {
 		call.observation.ends(CallNotExecuted)
-		if !dp.conn.native {
-			a = nil
-		}
+	}
+	if rejected && !dp.conn.native {
+		a = nil
 	}
 	if m.Flags&wire.FlagOneway == 0 {
 		dp.conn.daemon.logPanic(call, err)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/errcode"
 )
 
 // makeStreams prepares the daemon for item streams: when a method returns an iterator, its caller
@@ -41,7 +42,7 @@ func (d *Daemon) nextItem(call *servedCall, id string) (any, error) {
 			d.callFailed(stream.call, err)
 		}
 	}
-	return item, err
+	return item, errcode.WithoutRefusal(err)
 }
 
 // The methods of the daemon's own object with which clients read streams.

@@ -46,9 +46,8 @@ func (c *call) attempt(ctx context.Context, r *replica, start int64) (done bool,
 			return c.resolveOutcome(ctx, a.member, id, unknownBefore)
 		}
 	}
-	if a.err != nil && c.retryClasses(a.member, a.contract).declines(a.err) {
-		c.decline(ctx, a)
-		return false, nil
+	if a.err != nil && isDecline(a.err, c.retryClasses(a.member, a.contract)) {
+		return c.decline(ctx, a)
 	}
 	if a.err == nil || a.answered {
 		c.noteAnswer(ctx, a)

@@ -27,11 +27,13 @@ func (h *race) isWonBy(b *backup) bool {
 	if b.err == nil {
 		return true
 	}
-	return isAnswered(b.err) && !b.needsResult && !h.retryOn.declines(b.err)
+	return isAnswered(b.err) && !b.needsResult && !isDecline(b.err, h.retryOn)
 }
 
 // hasRaised reports whether the method of a backup has ended with an error.
-func (h *race) hasRaised(b *backup) bool { return b.err != nil && isAnswered(b.err) }
+func (h *race) hasRaised(b *backup) bool {
+	return b.err != nil && (isAnswered(b.err) || isDecline(b.err, h.retryOn))
+}
 
 // mayOverlap reports whether the request can be in flight twice.  It cannot if the caller makes
 // the attempts, or if out is no valid pointer, which the first attempt will report.

@@ -10,10 +10,10 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/protocol/errcode"
 )
 
-// A member declines a call if it raises an exception of [Options].RetryOn.  The member works, but
-// something that its method needs does not, so another member may do better.  The cause is often
-// shared, as a database is.  A declined call therefore asks each member only once, and never waits
-// for another round or for a token of the retry budget.
+// A member declines a call if the method returns [core.Unavailable], or raises an exception of
+// [Options].RetryOn.  The member works, but something that its method needs does not, so another member
+// may do better.  The cause is often shared, as a database is.  A declined call therefore asks each
+// member only once, and never waits for another round or for a token of the retry budget.
 
 // maxDeclines is how many members may decline one call.
 const maxDeclines = 5
@@ -38,29 +38,35 @@ func mayRetryException(contract expose.Contract) bool {
 // exceptionClasses are the classes of [Options].RetryOn.
 type exceptionClasses []python.ExceptionClass
 
-// declines reports whether the method has raised an exception of one of the classes.  A denial and a
-// refused argument do not count, because they are the caller's fault at every member.
-func (classes exceptionClasses) declines(err error) bool {
-	if len(classes) == 0 {
-		return false
-	}
+// isDecline reports whether a member has declined a call with err.  A denial and a refused argument do
+// not count, because they are the caller's fault at every member.
+func isDecline(err error, retryOn exceptionClasses) bool {
 	e, ok := outermost(err).(*python.Exception)
-	if !ok || classifyRemote(e).outcome != core.CallException {
+	if !ok {
 		return false
 	}
-	if errcode.IsDenial(e) || errcode.IsInvalidArgument(e) {
+	meaning := classifyRemote(e)
+	if meaning.unavailable {
+		return true
+	}
+	if meaning.outcome != core.CallException || errcode.IsDenial(e) || errcode.IsInvalidArgument(e) {
 		return false
 	}
-	return slices.ContainsFunc(classes, func(class python.ExceptionClass) bool { return e.Is(class) })
+	return slices.ContainsFunc(retryOn, func(class python.ExceptionClass) bool { return e.Is(class) })
 }
 
-// decline ends an attempt that its member has declined.  The attempt keeps its token of the retry
-// budget, or else members that all decline would multiply the load.
-func (c *call) decline(ctx context.Context, a *attempt) {
+// decline is conclude for an attempt that its member has declined.  The attempt keeps its token of the
+// retry budget, or else members that all decline would multiply the load.
+func (c *call) decline(ctx context.Context, a *attempt) (done bool, err error) {
 	c.p.succeeded(ctx, a.member, a.sent, true)
 	c.score(ctx, a.member, a.start, core.CallException)
 	c.recordDecline(a.member, a.err)
 	c.last, c.tried = a.err, append(c.tried, a.member)
+	hasStateThere := c.req.key != anyMember || errcode.HasSession(a.err)
+	if hasStateThere {
+		return true, c.failDeclined(ctx)
+	}
+	return false, nil
 }
 
 // pickAfterDecline chooses the next member for a declined call.  It returns nil if none is left.
@@ -73,6 +79,16 @@ func (c *call) pickAfterDecline(v *view, now int64) *replica {
 		}
 	}
 	return c.p.pick(v, excluded, now, c.req.key, c.req.name)
+}
+
+// refusalIn returns the last member's exception if a call has failed as unavailable, and otherwise nil.
+func refusalIn(err error) *python.Exception {
+	failed, ok := outermost(err).(*CallError)
+	if !ok || failed.Outcome != core.CallNotExecuted || !classify(failed.Err).unavailable {
+		return nil
+	}
+	refusal, _ := outermost(failed.Err).(*python.Exception)
+	return refusal
 }
 
 // failDeclined returns the error of a declined call that no further member may take.

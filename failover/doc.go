@@ -11,6 +11,9 @@
 // the server has a reply cache: the proxy queries the outcome, and retries only if the method did
 // not run ([core.Proxy.Resolve]).  Any other failure is returned as a [CallError] with its outcome.
 //
+// A method can send its call to another member with [core.Unavailable], and a caller can ask for that
+// after certain exceptions with [Options].RetryOn.  Such a call asks at most five members, once each.
+//
 // The package also takes the place of Pyro5's MAX_RETRIES; Static(uri) is a group of one.  Pyro5
 // retries any method call that broke or timed out, so that it may run twice, but no refused
 // connection, attribute or batch.  This package retries everything that certainly did not run, and

@@ -137,7 +137,7 @@ func (o Options) withDefaults() Options {
 // answers nothing while calls wait for it, however short their deadlines are, is avoided until it
 // answers a PING; SilenceTimeout says what happens to the waiting calls.
 //
-// An error is a *[CallError] if no replica answered, a *python.Exception if the method raised it,
+// An error is a *[CallError] if no replica took the call, a *python.Exception if the method raised it,
 // core.ErrClosed after Close, and a *core.LocalError if it is a mistake of the caller.
 type Proxy struct {
 	group    string

@@ -65,6 +65,7 @@ type class struct {
 	answered     bool // the server answered: the replica works
 	unauthorized bool // the replica denied access, and would do so again
 	overloaded   bool // the replica has shed the call
+	unavailable  bool // the method has refused the call with core.Unavailable
 	missing      bool // the replica lacks the method; one of another version may have it
 }
 
@@ -149,6 +150,8 @@ func classifyRemote(e *python.Exception) class {
 	switch {
 	case errcode.Of(e).IsGivenUp():
 		return class{outcome: core.CallUnknown, answered: true}
+	case e.NotExecuted && errcode.Of(e) == errcode.Unavailable:
+		return class{outcome: core.CallNotExecuted, retryable: true, unavailable: true}
 	case e.NotExecuted && errcode.Of(e) == errcode.Overloaded:
 		return class{outcome: core.CallNotExecuted, retryable: true, overloaded: true}
 	case e.NotExecuted:

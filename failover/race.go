@@ -142,7 +142,7 @@ func (h *race) supervise() {
 
 // close records the end of the attempt at r.
 func (h *race) close(r *replica, err error) {
-	if h.retryOn.declines(err) {
+	if isDecline(err, h.retryOn) {
 		h.effects.recordDecline(r, err)
 	}
 	h.open = slices.DeleteFunc(h.open, func(open *replica) bool { return open == r })
@@ -245,7 +245,7 @@ func (h *race) failOver() {
 // decide finishes a race whose first attempt returned err after supervise had begun.  It waits for
 // the backups, and prefers the reply of the first attempt.
 func (c *call) decide(h *race, a *attempt, err error) error {
-	isDeclined := h.retryOn.declines(err)
+	isDeclined := isDecline(err, h.retryOn)
 	answered := isAnswered(err) && !isDeclined
 	mayGoOn := isDeclined || classify(err).retryable || errors.Is(err, core.ErrContractChanged)
 	if answered || !mayGoOn {

@@ -41,10 +41,10 @@ func (p *Proxy) keepReporting(ctx context.Context) {
 }
 
 // reportedClass returns the exception class that a Python caller would see for err.  It is empty if
-// the method raised the exception, because the server counts that, and if the caller canceled the
-// call.
+// the method raised the exception or was unavailable, because the server counts that, and if the caller
+// canceled the call.
 func reportedClass(err error) (class string, isUnreadable bool) {
-	if errors.Is(err, core.ErrClosed) || isWithdrawn(err) {
+	if errors.Is(err, core.ErrClosed) || isWithdrawn(err) || refusalIn(err) != nil {
 		return "", false
 	}
 	switch e := outermost(err).(type) {

@@ -208,6 +208,9 @@ func clientError(err error) error {
 	if errors.Is(err, errCrashes) {
 		return errcode.TooManyCrashes.New("%v", err)
 	}
+	if refusal := refusalIn(err); refusal != nil { // A client would retry a ConnectionClosedError until its deadline.
+		return refusal
+	}
 	last := err
 	if call, ok := outermost(err).(*CallError); ok && call.Attempts == 1 {
 		last = call.Err // after several attempts, an earlier one may have run

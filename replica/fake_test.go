@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
@@ -171,6 +172,8 @@ func (b *bank) Deposit(account string, amount int) (int, error) {
 		runtime.Goexit()
 	case "lost":
 		return 0, python.ConnectionClosedError.New("of a nested call")
+	case "unavailable":
+		return 0, core.Unavailable(errors.New("no database"))
 	case "slow":
 		time.Sleep(time.Duration(amount) * time.Millisecond)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/errcode"
 	"github.com/pyro-cluster/pyro-cluster/internal/protocol/servedcall"
 )
 
@@ -105,6 +106,17 @@ func front(s *expose.Servant, e engine) *expose.Servant {
 	return f
 }
 
+// frontInterceptor returns the interceptor of the front servant, or nil.  Like a method of a replicated
+// object, it cannot refuse a call with [core.Unavailable].
+func frontInterceptor(opts expose.Options) func(context.Context, string, func(context.Context) error) error {
+	if opts.Intercept == nil {
+		return nil
+	}
+	return func(ctx context.Context, member string, run func(context.Context) error) error {
+		return errcode.WithoutRefusal(opts.Intercept(ctx, member, run))
+	}
+}
+
 func readFrom(ctx context.Context, e engine, name string, f func() (any, error)) (any, error) {
 	result, err := e.read(ctx, name, f)
 	return result, unlessStopping(ctx, err)
@@ -145,7 +157,7 @@ func submit(ctx context.Context, e engine, numbers *failover.Numbers, m *expose.
 // the object.
 func detach(ctx context.Context, result any, err error) (any, error) {
 	if err != nil {
-		return nil, err
+		return nil, errcode.WithoutRefusal(err)
 	}
 	switch result.(type) {
 	case nil, bool, int, int64, float64, string, time.Time:

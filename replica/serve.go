@@ -145,7 +145,7 @@ func serve(ctx context.Context, name string, servant *expose.Servant, e engine, 
 	}()
 	err := e.join(wanted)
 	if err == nil {
-		opts.Object = expose.Options{Intercept: opts.Object.Intercept} // the servant from front already has the other options
+		opts.Object = expose.Options{Intercept: frontInterceptor(opts.Object)} // the servant from front already has the other options
 		serving, withdraw := context.WithCancel(running)
 		defer withdraw()
 		served := make(chan error, 1)

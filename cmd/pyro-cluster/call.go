@@ -302,6 +302,8 @@ func (f *callFlags) explain(stderr io.Writer, target, member string, err error) 
 		return &failure{exitFailed, raised, ""}
 	case !isUnanswered(err):
 		return err
+	case core.OutcomeOf(err) == core.CallNotExecuted && errcode.Of(err) == errcode.Unavailable:
+		return &failure{exitUnreachable, fmt.Errorf("%s of %s did not run: %w", member, target, rootCause(err)), "fix that cause, and call again"}
 	case core.OutcomeOf(err) == core.CallNotExecuted:
 		code, hint := classifyUnreachable(rootCause(err), "--handshake-file", hintServers)
 		return &failure{code, fmt.Errorf("%s of %s did not run: %w", member, target, rootCause(err)), hint}

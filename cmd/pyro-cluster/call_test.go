@@ -224,3 +224,25 @@ func TestSlowCallNamesTimeout(t *testing.T) {
 		t.Errorf("got %+v, want an error that names the timeout", r)
 	}
 }
+
+type unavailableDesk struct{}
+
+func (unavailableDesk) Open() error { return core.Unavailable(errors.New("no database")) }
+
+func TestCallNamesTheReasonOfAnUnavailableMember(t *testing.T) {
+	t.Parallel()
+	d, err := core.Listen("localhost:0", core.DaemonOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	serveUntilEnd(t, d)
+	uri, err := d.Register("desk", unavailableDesk{}, expose.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := cli(t, "call", uri.String(), "open")
+	isExplained := strings.Contains(r.stderr, "did not run: the member is unavailable: no database")
+	if r.code != exitUnreachable || !isExplained || strings.Contains(r.stderr, hintServers) {
+		t.Errorf("got %+v, want the reason, and no advice about servers that are down", r)
+	}
+}

@@ -3,8 +3,10 @@ package expose
 import (
 	"context"
 	"reflect"
+	"sync/atomic"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/errcode"
 )
 
 // interceptor is the type of [Options].Intercept.
@@ -13,11 +15,32 @@ type interceptor func(ctx context.Context, member string, run func(ctx context.C
 // intercept wraps all members with f.  It does so at registration, so that objects without an
 // interceptor pay nothing.
 func (s *Servant) intercept(f interceptor) {
+	f = f.checkingRefusals()
 	for i := range s.Methods {
 		s.Methods[i].intercept(f)
 	}
 	for i := range s.Attributes {
 		s.Attributes[i].intercept(f)
+	}
+}
+
+// checkingRefusals returns an interceptor that turns core.Unavailable into an ordinary exception if the
+// method may have had an effect.  The client would otherwise run the call a second time.
+func (f interceptor) checkingRefusals() interceptor {
+	return func(ctx context.Context, member string, run func(ctx context.Context) error) error {
+		var runs atomic.Int32 // the runs that have begun, and were not refused by the method itself
+		err := f(ctx, member, func(ctx context.Context) error {
+			runs.Add(1)
+			err := run(ctx)
+			if _, isRefused := errcode.AsUnavailable(err); isRefused {
+				runs.Add(-1)
+			}
+			return err
+		})
+		if runs.Load() > 0 {
+			return errcode.WithoutRefusal(err)
+		}
+		return err
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/errcode"
 )
 
 // The limits of a [Memory].
@@ -85,6 +86,7 @@ func (m *Memory) Run(ctx context.Context, number []byte, method func(context.Con
 	if isNew {
 		r.finish(ctx, method)
 		m.count(n, r)
+		m.dropRefusal(n, r)
 	}
 	select {
 	case <-r.done:
@@ -167,6 +169,20 @@ func (m *Memory) forgetLocked(now time.Time) {
 		m.order.Remove(first)
 		delete(m.sessions, s.id)
 		m.bytes -= s.bytes
+	}
+}
+
+// dropRefusal forgets a call that was refused with core.Unavailable, so that a repeated call can run.
+func (m *Memory) dropRefusal(n Number, r *result) {
+	if _, isRefused := errcode.AsUnavailable(r.err); !isRefused {
+		return
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if e := m.sessions[n.Session]; e != nil {
+		if s := e.Value.(*session); s.calls[n.Sequence] == r {
+			delete(s.calls, n.Sequence)
+		}
 	}
 }
 

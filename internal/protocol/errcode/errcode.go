@@ -94,6 +94,9 @@ func Of(err error) Code {
 	if !ok {
 		return ""
 	}
+	if e.Attributes[unavailableAttribute] == true {
+		return Unavailable
+	}
 	if code, ok := e.Attributes[Attribute].(string); ok {
 		return Code(code)
 	}
