@@ -25,6 +25,7 @@ type attempt struct {
 // attempt sends the request to r.  If that ends the call, done is true and err is its result.
 func (c *call) attempt(ctx context.Context, r *replica, start int64) (done bool, err error) {
 	c.countAttempt()
+	c.late = nil
 	queuedBefore := r.queued.Load()
 	if c.isScored() {
 		r.beginTrial(start)

@@ -22,17 +22,18 @@ type call struct {
 	effects
 	round
 	attempts    int
-	reached     int64  // time of the last pushback or queue timeout, which restarts ReachTimeout
-	rounds      int    // how often all members failed
-	shed        error  // the refusal of an overloaded member that had the whole deadline, or nil
-	patient     bool   // attempts get the whole deadline: there is no AttemptTimeout, or a member was overloaded
-	last        error  // error of the last attempt
-	tries       []Try  // the failed attempts, or all if there is a receipt
-	disconnects int    // attempts during which the connection broke
-	extensions  int    // see maxExtensions
-	missing     error  // the error of a member that lacks the method, or nil
-	skipped     int    // attempts that found the method missing; they send nothing
-	search      search // state of the search for an idle member
+	reached     int64    // time of the last pushback or queue timeout, which restarts ReachTimeout
+	rounds      int      // how often all members failed
+	shed        error    // the refusal of an overloaded member that had the whole deadline, or nil
+	patient     bool     // attempts get the whole deadline: there is no AttemptTimeout, or a member was overloaded
+	last        error    // error of the last attempt
+	tries       []Try    // the failed attempts, or all if there is a receipt
+	disconnects int      // attempts during which the connection broke
+	extensions  int      // see maxExtensions
+	missing     error    // the error of a member that lacks the method, or nil
+	skipped     int      // attempts that found the method missing; they send nothing
+	search      search   // state of the search for an idle member
+	late        *replica // the member of the current attempt if that has been counted as late, or nil
 	pause       time.Duration
 	id          callid.ID // stable id of all attempts; zero until an attempt is repeatable
 	number      Number    // idempotency key of all attempts

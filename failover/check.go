@@ -16,11 +16,14 @@ import (
 // This file refuses options that are wrong by themselves, and warns of options that have no effect.
 
 // needsCheck reports whether any option is set that can be wrong.
-func (o *Options) needsCheck() bool { return len(o.RetryOn) > 0 }
+func (o *Options) needsCheck() bool { return len(o.RetryOn) > 0 || o.HedgeAfter != 0 }
 
 // check validates the options, and returns the classes of RetryOn.  It runs at the first call, because
 // New returns no error, and because an error may be registered after New.
 func (o *Options) check() (exceptionClasses, error) {
+	if err := o.checkHedgeAfter(); err != nil {
+		return nil, &core.LocalError{Err: fmt.Errorf("failover: Options.HedgeAfter: %w", err)}
+	}
 	var classes exceptionClasses
 	for _, target := range o.RetryOn {
 		class, err := classOf(target)
@@ -30,6 +33,22 @@ func (o *Options) check() (exceptionClasses, error) {
 		classes = append(classes, class)
 	}
 	return classes, nil
+}
+
+func (o *Options) checkHedgeAfter() error {
+	switch {
+	case o.HedgeAfter == 0:
+		return nil
+	case o.HedgeAfter < 0:
+		return fmt.Errorf("%v is negative", o.HedgeAfter)
+	case o.NoHedging:
+		return errors.New("it cannot be combined with NoHedging")
+	case o.Pick != nil:
+		return errors.New("it cannot be combined with Pick, which turns hedging off")
+	case o.AttemptTimeout > 0:
+		return errors.New("it cannot be combined with AttemptTimeout, which cancels slow attempts")
+	}
+	return nil
 }
 
 // classOf returns the exception class that an entry of [Options].RetryOn stands for.
@@ -73,6 +92,11 @@ func (p *Proxy) warnOfIdleOptions(ctx context.Context, m core.Metadata) {
 	if len(p.opts.RetryOn) > 0 {
 		if reason := p.whyIdle(m, mayRetryException, "no method is read-only or idempotent"); reason != "" {
 			p.retryOnWarning.Do(func() { warn("RetryOn", reason) })
+		}
+	}
+	if p.opts.HedgeAfter > 0 {
+		if reason := p.whyIdle(m, mayHedgeAfter, "no method is read-only or hedged"); reason != "" {
+			p.hedgeAfterWarning.Do(func() { warn("HedgeAfter", reason) })
 		}
 	}
 }

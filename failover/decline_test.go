@@ -181,10 +181,14 @@ func TestRetryOnKeepsToTheBudget(t *testing.T) {
 func TestWrongOptionsAreRefused(t *testing.T) {
 	t.Parallel()
 	for want, opts := range map[string]Options{
-		"is nil":           {RetryOn: []error{nil}},
-		"lacks its module": {RetryOn: []error{python.ExceptionClass("OSError")}},
-		"want its class":   {RetryOn: []error{errDatabaseDown}},
-		"register it":      {RetryOn: []error{errors.New("no disk")}},
+		"is nil":              {RetryOn: []error{nil}},
+		"lacks its module":    {RetryOn: []error{python.ExceptionClass("OSError")}},
+		"want its class":      {RetryOn: []error{errDatabaseDown}},
+		"register it":         {RetryOn: []error{errors.New("no disk")}},
+		"negative":            {HedgeAfter: -1},
+		"with NoHedging":      {HedgeAfter: 1, NoHedging: true},
+		"with Pick":           {HedgeAfter: 1, Pick: PickRandom},
+		"with AttemptTimeout": {HedgeAfter: 1, AttemptTimeout: time.Second},
 	} {
 		g := groupOf(2, expose.ReadOnly, answer)
 		p := g.proxy(t, opts)
@@ -228,6 +232,9 @@ func TestIdleOptionWarnsOnce(t *testing.T) {
 		"RetryOn, caller's contract": {Options{RetryOn: retryOnDatabase, Contracts: contracts{"work": expose.ReadOnly}}, nil, 2, 0},
 		"RetryOn, plain":             {Options{RetryOn: retryOnDatabase}, nil, 1, 1},
 		"RetryOn, replicated":        {Options{RetryOn: retryOnDatabase}, replicated, 1, 1},
+		"HedgeAfter, read-only":      {Options{HedgeAfter: time.Minute}, contracts{"work": expose.ReadOnly}, 1, 0},
+		"HedgeAfter, idempotent":     {Options{HedgeAfter: 1}, contracts{"work": expose.Idempotent}, 1, 1},
+		"HedgeAfter, replicated":     {Options{HedgeAfter: 1}, replicated, 1, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, func(t *testing.T, g *simGroup) {

@@ -75,6 +75,15 @@ type Options struct {
 	// member once it exceeds the method's p95 latency, but not before 750 ms unless the method is
 	// read-only or its contract allows it ([expose.Contract.Hedged]).
 	NoHedging bool
+	// HedgeAfter, if positive, replaces the p95 latency as the time after which a read-only or
+	// [expose.Contract.Hedged] call also goes to a second member.  The first result wins, and an
+	// exception of the hedge does not end the first attempt.  An attempt that takes longer counts as a
+	// failure for outlier detection, even if it succeeds.  The option does not apply to calls by key,
+	// batches or replicated objects.
+	//
+	// A negative value fails all calls with a [core.LocalError].  So does a combination with
+	// NoHedging, Pick or AttemptTimeout.
+	HedgeAfter time.Duration
 	// RetryOn lists exceptions that depend on the member, such as "my database is down".  If a
 	// read-only or idempotent method raises one, the call goes to another member.  It asks at most
 	// five members, once each, and then returns the last exception.  The option does not apply to
@@ -174,9 +183,10 @@ type Proxy struct {
 	failures    outcomes.Failures // failed calls that the resolver has yet to report
 	isReporting atomic.Bool       // keepReporting runs
 
-	checkOptions   func() (exceptionClasses, error) // runs Options.check once; nil unless Options.needsCheck
-	crashWarning   sync.Once                        // see warnOfCrashes
-	retryOnWarning sync.Once                        // see warnOfIdleOptions
+	checkOptions      func() (exceptionClasses, error) // runs Options.check once; nil unless Options.needsCheck
+	crashWarning      sync.Once                        // see warnOfCrashes
+	retryOnWarning    sync.Once                        // see warnOfIdleOptions
+	hedgeAfterWarning sync.Once
 
 	mu      sync.Mutex // guards what follows
 	closed  bool

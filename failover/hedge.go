@@ -77,13 +77,17 @@ type hedgePolicy struct {
 	// halfTime is when a call that still has only one attempt may be hedged in another zone.  Zero
 	// means never.
 	halfTime int64
+	isFixed  bool // the delay is Options.HedgeAfter
 }
 
 // never is a delay that does not end.
 const never = time.Duration(math.MaxInt64)
 
-// hedgePolicy returns the policy of a repeatable call.  p95 may be nil.
-func (c *call) hedgePolicy(contract expose.Contract, p95 *latencyP95) hedgePolicy {
+// hedgePolicy returns the policy of a repeatable call whose first attempt goes to r.  p95 may be nil.
+func (c *call) hedgePolicy(r *replica, contract expose.Contract, p95 *latencyP95) hedgePolicy {
+	if c.hedgesAfter(r, contract) {
+		return c.fixedPolicy(contract)
+	}
 	h := hedgePolicy{width: 2}
 	if p95 != nil {
 		h.delay = time.Duration(p95.Load())

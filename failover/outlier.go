@@ -45,12 +45,16 @@ func (c *call) isScored() bool {
 	return c.req.key == anyMember && c.p.opts.Pick == nil && c.req.kind != doAttempt
 }
 
-// score records the result of an attempt that began at start, and ejects or readmits r.
+// score records the result of an attempt that began at start, and ejects or readmits r.  An attempt
+// that has been counted as late does not count again, but its timeout is remembered.
 func (c *call) score(ctx context.Context, r *replica, start int64, outcome core.CallOutcome) {
 	if !c.isScored() || c.req.onlyConnects() {
 		return
 	}
 	p := c.p
+	if r == c.late && outcome != core.CallUnknown {
+		return
+	}
 	r.extendStreak(c.req.name, outcome)
 	if outcome == core.CallOK {
 		if r.scoreSuccess(start) {
@@ -58,17 +62,27 @@ func (c *call) score(ctx context.Context, r *replica, start int64, outcome core.
 		}
 		return
 	}
+	if r != c.late {
+		p.scoreFailure(ctx, r, start, func(other candidate) bool { return other.replica != r })
+	}
+}
+
+// scoreFailure records the failure of an attempt that began at start.  It ejects r if a peer does far
+// better, and reports whether one does.
+func (p *Proxy) scoreFailure(ctx context.Context, r *replica, start int64, isPeer func(candidate) bool) (isOutlier bool) {
 	now, v := p.now(), p.view.Load()
 	rate, previous := r.scoreFailure(now)
 	if rate < outlierMargin || v == nil {
-		return
+		return false
 	}
-	isBetter := func(peer candidate) bool { return peer.replica != r && peer.outperforms(rate, previous) }
-	if slices.ContainsFunc(v.candidates, isBetter) && r.ejectOutlier(start, now) {
+	isBetter := func(other candidate) bool { return isPeer(other) && other.outperforms(rate, previous) }
+	isOutlier = slices.ContainsFunc(v.candidates, isBetter)
+	if isOutlier && r.ejectOutlier(start, now) {
 		p.observe(EventEjected)
 		p.opts.Logger.LogAttrs(ctx, slog.LevelWarn, "member ejected", slog.String("group", p.group),
 			slog.String("member", r.uri.String()), slog.String("error", "its calls fail far more often than those of other members"))
 	}
+	return isOutlier
 }
 
 // scoreSuccess records a successful call, and reports whether that ends r's ejection as an outlier.
@@ -131,6 +145,18 @@ func (r *replica) ejectOutlier(start, now int64) (first bool) {
 		r.outlier.Store(now + int64(s.ejectedFor))
 	}
 	return first
+}
+
+// endTrial ends r's ejection as an outlier if the call that began at start was a trial call, and reports
+// whether it did.
+func (r *replica) endTrial(start int64) (back bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	back = r.outlier.Load() != 0 && start > r.failures.ejectedAt
+	if back {
+		r.outlier.Store(0)
+	}
+	return back
 }
 
 // beginTrial keeps other calls away from an outlier while one call tests it.

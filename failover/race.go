@@ -48,6 +48,8 @@ type race struct {
 	effects effects    // those of the whole call, which gets them back
 	results chan *backup
 	ended   []*backup
+
+	isFirstLate bool // the first attempt has been counted as late
 }
 
 // race sends the request to the attempt's member, and to others if that is slow.  If one of those
@@ -72,7 +74,7 @@ func (c *call) race(ctx context.Context, a *attempt, pin pinned, contract expose
 	h.effects = c.effects
 	h.retryOn = c.retryClasses(a.member, contract)
 	h.interval = c.roundTimeout(backupAfter)
-	h.hedgePolicy = c.hedgePolicy(contract, p95)
+	h.hedgePolicy = c.hedgePolicy(a.member, contract, p95)
 	if after := min(h.delay, pingAfter); h.timer == nil {
 		h.timer = time.AfterFunc(after, h.supervise)
 	} else {
@@ -103,7 +105,7 @@ func (h *race) supervise() {
 	if p.opts.AttemptTimeout == 0 {
 		ping, check = after(pingAfter), after(h.interval)
 	}
-	if h.delay < h.interval || check == nil {
+	if h.delay < h.interval || check == nil || h.isFixed {
 		hedge = after(h.delay)
 	}
 	if h.halfTime != 0 {
@@ -113,6 +115,9 @@ func (h *race) supervise() {
 	for closed := p.life.Done(); len(h.open) > 0; {
 		select {
 		case <-hedge:
+			if h.isFixed {
+				h.noteLate()
+			}
 			h.hedge()
 		case <-rescue:
 			h.rescue()
@@ -197,7 +202,7 @@ func (h *race) check(since int64, hasPinged bool) {
 // hedge sends a slow call to one more member, if one may relieve the first.
 func (h *race) hedge() {
 	v, now := h.p.view.Load(), h.p.now()
-	if v == nil || h.ctx.Err() != nil {
+	if v == nil || h.ctx.Err() != nil || (h.isFixed && h.hasHadItsHedge()) {
 		return
 	}
 	slow, excluded := v.find(h.first), slices.Concat(h.tried, h.open, h.effects.declined)
@@ -205,7 +210,7 @@ func (h *race) hedge() {
 		return !slices.Contains(excluded, c.replica) && c.mayTakeHedge(h, slow, now)
 	})
 	if r != nil {
-		h.launch(&backup{by: r, isHedge: true})
+		h.launch(&backup{by: r, isHedge: true, needsResult: h.isFixed})
 	}
 }
 
@@ -254,6 +259,9 @@ func (c *call) decide(h *race, a *attempt, err error) error {
 	h.firstEnded <- err
 	<-h.supervised
 	c.effects = h.effects
+	if h.isFirstLate {
+		c.late = h.first
+	}
 	var winner *backup
 	for _, b := range h.ended {
 		told, isBusy := pushedBack(b.err)
@@ -291,9 +299,10 @@ func (c *call) decide(h *race, a *attempt, err error) error {
 		c.p.attemptLost(h.ctx, h.first, a.sent, err)
 	}
 	wasOvertaken := time.Duration(winner.start-a.sent) >= backupAfter && errors.Is(err, context.Canceled)
-	if wasOvertaken && winner.err == nil { // Any member loses to one that raises at once.
+	if wasOvertaken && winner.err == nil && !h.isFirstLate { // Any member loses to one that raises at once.
 		c.score(h.ctx, h.first, a.sent, core.CallUnknown)
 	}
+	c.noteLateWinner(h, winner)
 	winner.adopt(h.ctx, &h.req)
 	a.member, a.start, a.sent = winner.by, winner.start, winner.start
 	return winner.err

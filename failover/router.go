@@ -28,8 +28,8 @@ import (
 //
 // A call that reaches no member fails after [Options].CallTimeout, five seconds by default.
 // The default for a one-way call is a minute, since its sender would not learn of the loss.
-// AttemptTimeout does not apply, so a method may run for any time.  Nor does RetryOn, because each
-// client has a session.  The other options mean the same as for a Proxy.
+// AttemptTimeout does not apply, so a method may run for any time.  Nor do RetryOn and HedgeAfter, because
+// each client has a session.  The other options mean the same as for a Proxy.
 type Router struct {
 	resolver      Resolver
 	opts          Options

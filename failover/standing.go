@@ -132,9 +132,9 @@ func (c *candidate) mayTakeHedge(h *race, slow *candidate, now int64) bool {
 		// The method may hang there, although the member answers PINGs.  Any zone is better than that.
 		return c.isHealthy(now) && !c.keepsFailing(method, h.first)
 	}
-	// The exception of a hedge ends a good attempt, so less evidence is enough.
+	// Without Options.HedgeAfter, the exception of a hedge ends a good attempt, so less evidence is enough.
 	failed, stats := c.recentFailures(method)
-	hasOnlyFailed := stats.lastSuccess == 0 && failed.length >= unprovenStreak
+	hasOnlyFailed := !h.isFixed && stats.lastSuccess == 0 && failed.length >= unprovenStreak
 	return !hasOnlyFailed && c.mayRelieve(slow, now) && !c.keepsFailing(method, h.first)
 }
 
