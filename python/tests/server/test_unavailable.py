@@ -125,15 +125,17 @@ def test_a_stock_client_gets_a_daemon_error(serve):
 
 
 def test_the_router_tries_another_member(shared_cluster, cluster, serve):
-    class Working(Shop):
-        def order(self):
-            return "a receipt"
+    asked = []
 
-    broken = Shop()
-    name = serve(broken).name
-    node = shared_cluster.address.split(",")[0]
-    with pc.Server(name, Working(), cluster=cluster), Pyro5.api.Proxy(f"PYRO:{name}@{node}") as proxy:
-        wait_until(lambda: proxy.order() == "a receipt" and broken.runs)
+    class FirstRefuses:
+        def order(self):
+            asked.append(self)
+            return no_database() if len(asked) == 1 else "a receipt"
+
+    name, node = serve(FirstRefuses()).name, shared_cluster.addresses[0]
+    with pc.Server(name, FirstRefuses(), cluster=cluster), Pyro5.api.Proxy(f"PYRO:{name}@{node}") as proxy:
+        assert proxy.order() == "a receipt"
+    assert len(set(asked)) == len(asked) == 2
 
 
 @pytest.mark.parametrize("method", ["order", "order_later"])
