@@ -45,35 +45,40 @@ func (s *Service) yieldIfCutOff(ctx context.Context) {
 // betterLeader returns a node that reaches every object that this node reaches, and at least one
 // more, which it also returns.  Both results are "" if there is no such node.
 func (s *Service) betterLeader(ctx context.Context) (node, object string) {
-	var served, down []string
+	var served, waiting, down []string
+	began := time.Now()
 	for _, o := range s.Stats().Objects {
 		switch {
 		case o.Suspended || len(o.Members) == 0:
-		case slices.ContainsFunc(o.Members, func(m MemberStatus) bool { return m.InStep }):
-			served = append(served, o.Object)
-		default:
+		case !slices.ContainsFunc(o.Members, func(m MemberStatus) bool { return m.InStep }):
 			down = append(down, o.Object)
+		case s.isWaiting(o.Object, reachInterval):
+			waiting = append(waiting, o.Object)
+		default:
+			served = append(served, o.Object)
 		}
 	}
-	began := time.Now()
-	hung := failing(served, func(object string) error { return s.checkMembers(ctx, object) })
-	served = slices.DeleteFunc(served, func(o string) bool { return slices.Contains(hung, o) })
-	down = append(down, hung...)
-
-	cutOff := failing(down, func(object string) error { return s.reach(ctx, object) })
-	if len(cutOff) == 0 {
+	unreached := failing(slices.Concat(waiting, down), func(object string) error { return s.reach(ctx, object) })
+	if len(unreached) == 0 {
 		return "", ""
 	}
+	checkOwnView := func(object string) error {
+		if slices.Contains(waiting, object) {
+			return s.checkMembers(ctx, object, began)
+		}
+		return errNotConnected
+	}
+
 	for _, n := range s.cluster.LocalView().Nodes() {
 		ask := func(object string) error { return s.reachFrom(ctx, n, object) }
-		missed := failing(cutOff, ask)
-		isBetter := func(o string) bool {
-			// A server that is busy with a call may have finished it just in time for the follower.
-			wasOnlyBusy := slices.Contains(hung, o) && !s.isWaiting(o, time.Since(began))
-			return !slices.Contains(missed, o) && !wasOnlyBusy
-		}
-		if i := slices.IndexFunc(cutOff, isBetter); i >= 0 {
-			others := slices.DeleteFunc(slices.Concat(served, down), func(o string) bool { return slices.Contains(cutOff, o) })
+		// Both nodes try at the same time, because a busy server may accept connections only now and then.
+		var missed []string
+		var asking sync.WaitGroup
+		asking.Go(func() { missed = failing(unreached, ask) })
+		cutOff := failing(unreached, checkOwnView)
+		asking.Wait()
+		if i := slices.IndexFunc(cutOff, func(o string) bool { return !slices.Contains(missed, o) }); i >= 0 {
+			others := slices.DeleteFunc(slices.Concat(served, waiting, down), func(o string) bool { return slices.Contains(cutOff, o) })
 			if len(failing(others, ask)) == 0 {
 				return n.ID, cutOff[i]
 			}
@@ -82,13 +87,10 @@ func (s *Service) betterLeader(ctx context.Context) (node, object string) {
 	return "", ""
 }
 
-// checkMembers returns an error if the members that get an object's calls have long owed their replies,
-// and fail a health check.  They stay in sync for as long as their connections are open, so only this
-// check shows that the leader may be cut off.
-func (s *Service) checkMembers(ctx context.Context, object string) error {
-	if !s.isWaiting(object, reachInterval) {
-		return nil
-	}
+// checkMembers returns an error if the members that get an object's calls fail a health check, and have
+// owed their replies since a time.  They stay in sync for as long as their connections are open, so
+// only this check shows that the leader may be cut off.
+func (s *Service) checkMembers(ctx context.Context, object string, since time.Time) error {
 	var isExcused atomic.Bool
 	var checks sync.WaitGroup
 	for _, l := range s.connectionsOf(object) {
@@ -100,7 +102,7 @@ func (s *Service) checkMembers(ctx context.Context, object string) error {
 		})
 	}
 	checks.Wait()
-	if isExcused.Load() {
+	if isExcused.Load() || !s.isWaiting(object, time.Since(since)) {
 		return nil
 	}
 	return errHung
