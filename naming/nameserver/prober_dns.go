@@ -27,14 +27,15 @@ type probeOutcome struct {
 	isLate  bool           // this process was paused, and may have missed the answer
 }
 
-// probeServer probes a server by its name, and then at its last address if DNS has failed.
+// probeServer probes a server by its name, and then at its last address if DNS has failed.  That address
+// cannot revive a server that is down, because another server may have got it since.
 func (r *proberRun) probeServer(ctx context.Context, s *target, uri python.URI, objects []string) probeOutcome {
 	r.mu.Lock()
-	last := s.address
+	last, isDown := s.address, s.down
 	r.mu.Unlock()
 
 	o := r.probeVia(ctx, netip.AddrPort{}, uri, objects)
-	if evidence.Of(o.err) == evidence.Unresolved && last.IsValid() {
+	if evidence.Of(o.err) == evidence.Unresolved && last.IsValid() && !isDown {
 		return r.probeVia(ctx, last, uri, objects)
 	}
 	return o
