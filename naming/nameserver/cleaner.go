@@ -105,7 +105,9 @@ func (c *Cleaner) probeAll(ctx context.Context, v *fsm.View, since map[string]ti
 		switch {
 		case result == probeAlive || result == probeMissing:
 			delete(since, at)
-		case result != probeInconclusive && !known:
+		case result == probeInconclusive: // The server may be back by now.
+			delete(since, at)
+		case !known:
 			since[at] = time.Now()
 		}
 	})

@@ -71,6 +71,29 @@ func TestCleaner(t *testing.T) {
 	}
 }
 
+// A server that was briefly down keeps its name, even if the leader cannot check it afterwards.
+func TestCleanerKeepsNameWhileDNSFails(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		store, leader := newFakeStore().Latest(t), &namingtest.Leadership{}
+		leader.Store(true)
+		store.Do(t, fsm.Command{Kind: fsm.KindRegister, Name: "a", URI: uri1})
+		began := time.Now()
+		probe := func(context.Context, python.URI) error {
+			if time.Since(began) < 5*time.Second {
+				return errRefused
+			}
+			return &net.DNSError{Err: "server misbehaving"}
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		_ = (&Cleaner{Store: store, Leader: leader, Every: 3 * time.Second, probe: probe}).Run(ctx)
+		if len(slices.Collect(store.State.View().Entries(""))) != 1 {
+			t.Error("the name was removed")
+		}
+	})
+}
+
 // A stock server of the type multiplex answers nobody during a call, but its kernel accepts connections.
 func TestCleanerKeepsBusyServer(t *testing.T) {
 	t.Parallel()
