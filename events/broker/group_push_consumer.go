@@ -226,7 +226,7 @@ func (c *pushConsumer) noteUnreachable(ctx context.Context, cause error) bool {
 	switch {
 	case first:
 		log.Warn("events: callback is unreachable")
-	case c.isUnchecked.Load(): // It may be healthy, so it is not removed.
+	case c.couldNotCheck(cause) && away < uncheckedGracePeriod: // It may be healthy, so it is not removed yet.
 	case c.id.isOfBus() && away > callbackGracePeriod && !c.isBusy(cause):
 		log.Warn("events: subscriber of the message bus is gone")
 		_, err := c.cursors.run(ctx, removal(c.id))

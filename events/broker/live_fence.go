@@ -80,6 +80,12 @@ func (f *fence) isBusy(err error) bool {
 	return f.accepts.Load() && errors.Is(err, context.DeadlineExceeded)
 }
 
+// couldNotCheck reports whether a ping, or a call that did not run, has failed for a reason that may be
+// this node's own. A proxy also refuses a connection that would use up the node's reserve of files.
+func (f *fence) couldNotCheck(err error) bool {
+	return f.isUnchecked.Load() || evidence.Of(err) == evidence.NotTried
+}
+
 // leased reports whether the lease is valid.
 func (f *fence) leased() bool {
 	until := f.until.Load()

@@ -21,6 +21,10 @@ const (
 	callbackRetry       = 100 * time.Millisecond // first delay between two attempts
 	viewTimeout         = 2 * time.Second
 
+	// uncheckedGracePeriod replaces callbackGracePeriod while the node cannot check the callback. It has
+	// an end because DNS may fail for the name of a dead program for ever.
+	uncheckedGracePeriod = time.Hour
+
 	// reconnectTimeout is how long a retry waits for the handshake of a busy callback. It is long because
 	// each abandoned connection stays in the backlog of that port, and a full backlog looks like a dead machine.
 	reconnectTimeout = time.Minute
@@ -192,7 +196,7 @@ func (w *worker) record(err error) (again, delivered bool) {
 	if errors.Is(err, errFenced) { // This node's lease has expired, which says nothing about the callback.
 		return true, false
 	}
-	if w.isBusy(err) || w.isUnchecked.Load() {
+	if w.isBusy(err) {
 		w.failingSince = time.Time{}
 		return true, false
 	}
@@ -241,7 +245,11 @@ func (w *worker) giveUp(cause error) bool {
 	if w.failingSince.IsZero() {
 		w.failingSince = time.Now()
 	}
-	if time.Since(w.failingSince) < callbackGracePeriod {
+	grace := callbackGracePeriod
+	if w.couldNotCheck(cause) {
+		grace = uncheckedGracePeriod
+	}
+	if time.Since(w.failingSince) < grace {
 		return false
 	}
 	return w.end("callback fails: " + cause.Error())
