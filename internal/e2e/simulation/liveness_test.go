@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/simnet"
 	"github.com/pyro-cluster/pyro-cluster/naming"
@@ -316,6 +317,69 @@ func TestLivenessOfBusyMembers(t *testing.T) {
 			s.must("the members are only busy", w.intact(t.Context()))
 		}
 	})
+}
+
+// TestLivenessOfCallThatHoldsTheGIL has a member that accepts connections only in the short gaps of one
+// long call.  A follower may happen to try in a gap, which does not make it the better leader.
+func TestLivenessOfCallThatHoldsTheGIL(t *testing.T) {
+	for seconds := 5; seconds <= 10; seconds++ {
+		inBubble(t, fmt.Sprint("steps-of-", seconds, "s"), func(t *testing.T, dir string) {
+			s := startSite(t, dir, 3, false)
+			w := watchFromLeader(conductor.ModeActive)(s)
+			time.Sleep(2 * time.Second)
+			go s.atNode(s.machines[0], watchedObject).Call(t.Context(), "work", nil, 150)
+			time.Sleep(100 * time.Millisecond)
+			s.isSingleThreaded.Store(true)
+			step := time.Duration(seconds) * time.Second
+			for range 12 {
+				for _, p := range s.peers() {
+					p.busyUntil.Store(time.Now().Add(step).UnixNano())
+				}
+				time.Sleep(step + 300*time.Millisecond)
+				s.must("the members are only busy", w.intact(t.Context()))
+			}
+		})
+	}
+}
+
+// TestLivenessOfReusedAddress has another server answer at the address of a dead member, whose name fails.
+func TestLivenessOfReusedAddress(t *testing.T) {
+	inBubble(t, "reused", func(t *testing.T, dir string) {
+		s := startSite(t, dir, 1, false)
+		watchActiveMember(s)
+		time.Sleep(2 * time.Second)
+		s.first.daemon.Close()
+		s.failNew(dnsFailures()[1], s.paths(s.first))
+		time.Sleep(2 * time.Second)
+		s.startPeer(&peer{name: "third.test", ip: s.first.ip})
+		time.Sleep(time.Minute)
+		group, err := s.admin.Group(t.Context(), watchedObject)
+		s.must("group", err)
+		for _, m := range group.Members {
+			if m.URI == s.first.uri && m.Alive {
+				t.Error("the dead member counts as alive again")
+			}
+		}
+	})
+}
+
+// TestLivenessOfUncheckedCallback has DNS fail for a listener that the node has never reached.
+func TestLivenessOfUncheckedCallback(t *testing.T) {
+	for outage, isKept := range map[time.Duration]bool{50 * time.Minute: true, 62 * time.Minute: false} {
+		inBubble(t, outage.String(), func(t *testing.T, dir string) {
+			s := startSite(t, dir, 1, false)
+			s.failNew(dnsFailures()[1], s.paths(s.first))
+			service := s.atNode(s.machines[0], events.ObjectID)
+			s.must("subscribe", service.Call(t.Context(), "subscribe", nil, "news", s.first.uri))
+			s.must("publish", service.Call(t.Context(), "publish", nil, "news", 0))
+			time.Sleep(outage)
+			s.repair()
+			time.Sleep(10 * time.Second)
+			if hasArrived := s.first.events.Load() > 0; hasArrived != isKept {
+				t.Errorf("the event has arrived: %v, want %v", hasArrived, isKept)
+			}
+		})
+	}
 }
 
 // TestLivenessAfterDrainNotice has a peer freeze while it drains behind a proxy.
