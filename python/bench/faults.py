@@ -42,12 +42,18 @@ class Config:
     work: float
     slowdown: float
     deadline: float
+    hedge_after: float
+    silence_timeout: float
     read_only: bool
     index: int
     nodes: list[str]
     servers: list[str]
     service_config: str
     calls_file: str
+
+    @property
+    def is_pyro(self) -> bool:
+        return self.system.startswith("pyro-cluster")
 
 
 class Worker:
@@ -56,12 +62,16 @@ class Worker:
     def __init__(self, config: Config) -> None:
         self._config = config
         self._fault = ""
+        self._runs: list[None] = []  # an item for each call since the fault; threads cannot lose an append
 
     @pc.read_only
     def read(self) -> int:
         return self.write()
 
     def write(self) -> int:
+        self._runs.append(None)
+        if self._fault == "unavailable":
+            raise pc.Unavailable("the database is gone")
         if self._fault == "raising":
             raise RuntimeError("the database is gone")
         if self._fault == "slow":
@@ -79,7 +89,12 @@ def serve_pyro(worker: Worker, config: Config) -> tuple[object, str]:
 
 async def connect_pyro(config: Config) -> Caller:
     cluster = await pc.aio.connect(config.nodes, timeout=config.deadline)
-    proxy = cluster.proxy(GROUP)
+    if config.system == "pyro-cluster-tuned":
+        proxy = cluster.proxy(
+            GROUP, retry_on=RuntimeError, hedge_after=config.hedge_after, silence_timeout=config.silence_timeout
+        )
+    else:
+        proxy = cluster.proxy(GROUP)
     call: Caller = proxy.read if config.read_only else proxy.write
     return call
 
@@ -87,7 +102,14 @@ async def connect_pyro(config: Config) -> Caller:
 def serve_grpc(worker: Worker, config: Config) -> tuple[object, str]:
     import grpc
 
-    method = grpc.unary_unary_rpc_method_handler(lambda request, context: bytes([worker.write()]))
+    def work(request: bytes, context: Any) -> bytes:
+        try:
+            return bytes([worker.write()])
+        except pc.Unavailable as error:
+            context.abort(grpc.StatusCode.ABORTED, str(error))
+            raise
+
+    method = grpc.unary_unary_rpc_method_handler(work)
     service = grpc.method_handlers_generic_handler(GROUP, {"work": method})
     # No call should wait for a thread, since none does in pyro-cluster. The pool starts threads only as needed.
     threads = ThreadPoolExecutor(1000)
@@ -116,18 +138,22 @@ async def connect_grpc(config: Config) -> Caller:
 
 def serve(config: Config) -> None:
     worker = Worker(config)
-    serve_system = serve_pyro if config.system == "pyro-cluster" else serve_grpc
+    serve_system = serve_pyro if config.is_pyro else serve_grpc
     # A server of grpcio stops when nothing refers to it.
     _server, address = serve_system(worker, config)
     print("serving at", address, flush=True)
     for line in sys.stdin:
-        worker._fault = line.strip()
+        if line.strip() == "count":
+            print("runs", len(worker._runs), flush=True)
+        else:
+            worker._runs.clear()
+            worker._fault = line.strip()
     os._exit(0)
 
 
 async def connect(config: Config) -> Caller:
     """Return a caller that has made its first call."""
-    connect_system = connect_pyro if config.system == "pyro-cluster" else connect_grpc
+    connect_system = connect_pyro if config.is_pyro else connect_grpc
     work = await connect_system(config)
     await work()
     return work

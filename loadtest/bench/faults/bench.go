@@ -32,7 +32,7 @@ func (b *bench) measureRow(ctx context.Context, s scenario) (row, error) {
 	// The light load leaves the machine mostly idle, so the systems run side by side to save time.
 	turns := [][]system{systems}
 	if s.load == half {
-		turns = [][]system{{pyroCluster}, {grpcPlain}, {grpcTuned}}
+		turns = [][]system{{pyroCluster}, {pyroTuned}, {grpcPlain}, {grpcTuned}}
 	}
 
 	r := row{scenario: s, rate: rate, cells: map[system]cell{}}
@@ -82,6 +82,9 @@ func (b *bench) runTogether(ctx context.Context, s scenario, turn []system, due 
 			calls, err := deployments[i].runLoad(ctx, due, s.fault)
 			if err == nil {
 				tallies[i], err = count(calls, s.method)
+			}
+			if _, hitsAll := s.fault.ofServer(); hitsAll && err == nil {
+				tallies[i].runs, err = deployments[i].countRuns(ctx)
 			}
 			if err != nil {
 				failures[i] = fmt.Errorf("%s: %w", name, err)

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/bench/internal/measure"
 )
 
@@ -34,13 +35,22 @@ func runChild(ctx context.Context, role, encoded string) error {
 type worker struct {
 	config config
 	fault  atomic.Value
+	runs   atomic.Int64 // since the fault
 }
+
+var errNoDatabase = errors.New("the database is gone")
 
 // Work sleeps, and returns the server's index.
 func (w *worker) Work() (int, error) {
+	w.runs.Add(1)
 	switch w.fault.Load() {
 	case raising:
-		return 0, errors.New("the database is gone")
+		return 0, errNoDatabase
+	case unavailable:
+		if w.config.System.isPyro() {
+			return 0, core.Unavailable(errNoDatabase)
+		}
+		return 0, errAborted
 	case slow:
 		time.Sleep(seconds(w.config.Slowdown))
 	}
@@ -54,10 +64,15 @@ func serve(ctx context.Context, c config) error {
 	go func() {
 		defer stop()
 		for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
+			if lines.Text() == countLine {
+				fmt.Printf("%s%d\n", runsPrefix, w.runs.Load())
+				continue
+			}
+			w.runs.Store(0)
 			w.fault.Store(fault(lines.Text()))
 		}
 	}()
-	if c.System == pyroCluster {
+	if c.System.isPyro() {
 		return servePyro(ctx, w)
 	}
 	return serveGRPC(ctx, w)
@@ -70,7 +85,7 @@ type caller func(context.Context) (int, error)
 // Its connections stay open until the process exits.
 func connect(ctx context.Context, c config) (caller, error) {
 	connectSystem := connectGRPC
-	if c.System == pyroCluster {
+	if c.System.isPyro() {
 		connectSystem = connectPyro
 	}
 	work, err := connectSystem(c)

@@ -43,15 +43,17 @@ func (d *deployment) start(ctx context.Context, b *bench, s scenario, name syste
 		return err
 	}
 	d.config = config{
-		System:        name,
-		Work:          s.method.work.Seconds(),
-		Slowdown:      slowdown.Seconds(),
-		Deadline:      deadline.Seconds(),
-		ReadOnly:      s.method.readOnly,
-		ServiceConfig: serviceConfig(s, name),
-		CallsFile:     filepath.Join(d.dir.Path, "calls.json"),
+		System:         name,
+		Work:           s.method.work.Seconds(),
+		Slowdown:       slowdown.Seconds(),
+		Deadline:       deadline.Seconds(),
+		HedgeAfter:     (s.method.work + attemptMargin).Seconds(),
+		SilenceTimeout: silenceTimeout.Seconds(),
+		ReadOnly:       s.method.readOnly,
+		ServiceConfig:  serviceConfig(s, name),
+		CallsFile:      filepath.Join(d.dir.Path, "calls.json"),
 	}
-	if name == pyroCluster {
+	if name.isPyro() {
 		// One node is enough, since calls do not pass through it.
 		d.nodes = spawn.Cluster{Program: b.Program, Dir: d.dir.Path, Profile: "default"}
 		if err := d.nodes.Start(ctx, 1); err != nil {
@@ -128,8 +130,15 @@ func (d *deployment) runLoad(ctx context.Context, due []float64, f fault) ([]cal
 	if !measure.Sleep(ctx, warmUp) {
 		return nil, ctx.Err()
 	}
-	if err := d.children[victim].inject(f); err != nil {
-		return nil, err
+	victims := d.children[victim : victim+1]
+	each, hitsAll := f.ofServer()
+	if hitsAll {
+		victims = d.children[:serverCount]
+	}
+	for _, server := range victims {
+		if err := server.inject(each); err != nil {
+			return nil, err
+		}
 	}
 	if _, err := client.Line(ctx, finishedLine); err != nil {
 		return nil, err
@@ -147,6 +156,28 @@ func (c child) inject(f fault) error {
 		_, err := fmt.Fprintln(c.input, f)
 		return err
 	}
+}
+
+// countRuns returns how many calls the servers have begun since their fault.  All must have got one.
+func (d *deployment) countRuns(ctx context.Context) (int, error) {
+	ctx, cancel := context.WithTimeout(ctx, measure.Timeout)
+	defer cancel()
+	total := 0
+	for _, server := range d.children[:serverCount] {
+		if _, err := fmt.Fprintln(server.input, countLine); err != nil {
+			return 0, err
+		}
+		text, err := server.Line(ctx, runsPrefix)
+		if err != nil {
+			return 0, err
+		}
+		runs, err := strconv.Atoi(text)
+		if err != nil {
+			return 0, err
+		}
+		total += runs
+	}
+	return total, nil
 }
 
 // measureCapacity starts a client with a closed loop, and returns its calls per second.

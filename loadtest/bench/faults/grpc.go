@@ -7,10 +7,12 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/resolver"
 	"google.golang.org/grpc/resolver/manual"
+	"google.golang.org/grpc/status"
 	_ "google.golang.org/grpc/xds" // No smaller public package registers outlier detection.
 
 	"github.com/pyro-cluster/pyro-cluster/loadtest/bench/benchpb"
@@ -18,6 +20,9 @@ import (
 
 // keepaliveTime is the shortest interval of pings that grpc-go accepts.
 const keepaliveTime = 10 * time.Second
+
+// errAborted has the status code that the benchmark reserves for a call that has had no effect.
+var errAborted = status.Error(codes.Aborted, "the database is gone")
 
 // grpcWorker serves a worker as the method Received, which has the same signature.
 type grpcWorker struct {

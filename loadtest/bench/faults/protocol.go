@@ -7,10 +7,13 @@ import (
 
 // A child gets two arguments: its role, and a config in JSON.  python/bench/faults.py follows this file.
 const (
-	// serveRole prints servingPrefix and its address.  It reads the fault slow or raising as a line
-	// of its standard input, and exits when that ends.
+	// serveRole prints servingPrefix and its address.  It reads the fault slow, raising or unavailable
+	// as a line of its standard input, and exits when that ends.  After countLine it prints runsPrefix
+	// and how many calls have begun since the fault.
 	serveRole     = "serve"
 	servingPrefix = "serving at "
+	countLine     = "count"
+	runsPrefix    = "runs "
 
 	// loadRole reads CallsFile, connects, and prints startedLine.  It makes each call when it is due,
 	// writes the outcomes to the same file, and prints finishedLine.
@@ -25,11 +28,13 @@ const (
 
 // config is the argument of a child.  Its durations are in seconds.
 type config struct {
-	System   system  `json:"system"`
-	Work     float64 `json:"work"`
-	Slowdown float64 `json:"slowdown"`
-	Deadline float64 `json:"deadline"`
-	ReadOnly bool    `json:"read_only"`
+	System         system  `json:"system"`
+	Work           float64 `json:"work"`
+	Slowdown       float64 `json:"slowdown"`
+	Deadline       float64 `json:"deadline"`
+	HedgeAfter     float64 `json:"hedge_after"` // options of the tuned pyro-cluster
+	SilenceTimeout float64 `json:"silence_timeout"`
+	ReadOnly       bool    `json:"read_only"`
 
 	Index         int      `json:"index"`          // a server's number, which its method returns
 	Nodes         []string `json:"nodes"`          // the addresses by which pyro-cluster finds the servers

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	pyro "github.com/pyro-cluster/pyro-cluster/core/python"
@@ -11,6 +12,9 @@ import (
 )
 
 const group = "worker"
+
+// silenceTimeout is that option of the tuned pyro-cluster.
+const silenceTimeout = 300 * time.Millisecond
 
 func servePyro(ctx context.Context, w *worker) error {
 	contract := expose.Plain
@@ -31,7 +35,11 @@ func connectPyro(c config) (caller, error) {
 	if err != nil {
 		return nil, err
 	}
-	proxy := failover.New(group, names, failover.Options{})
+	var opts failover.Options
+	if c.System == pyroTuned {
+		opts = failover.Options{RetryOn: []error{pyro.RuntimeError}, HedgeAfter: seconds(c.HedgeAfter), SilenceTimeout: seconds(c.SilenceTimeout)}
+	}
+	proxy := failover.New(group, names, opts)
 	return func(ctx context.Context) (server int, err error) {
 		err = proxy.Call(ctx, "work", &server)
 		return server, err

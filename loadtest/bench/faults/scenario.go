@@ -19,11 +19,14 @@ type system string
 
 const (
 	pyroCluster system = "pyro-cluster"
+	pyroTuned   system = "pyro-cluster-tuned"
 	grpcPlain   system = "grpc-round-robin"
 	grpcTuned   system = "grpc-tuned"
 )
 
-var systems = []system{pyroCluster, grpcPlain, grpcTuned}
+var systems = []system{pyroCluster, pyroTuned, grpcPlain, grpcTuned}
+
+func (s system) isPyro() bool { return s == pyroCluster || s == pyroTuned }
 
 type fault string
 
@@ -32,7 +35,18 @@ const (
 	frozen  fault = "frozen"
 	slow    fault = "slow"
 	raising fault = "raising"
+	// unavailable is like raising, but the error says that the call has had no effect.
+	unavailable fault = "unavailable"
+
+	allSlow    fault = "all-slow"
+	allRaising fault = "all-raising"
 )
+
+// ofServer returns what each server that gets the fault does, and whether all servers get it.
+func (f fault) ofServer() (each fault, hitsAll bool) {
+	name, hitsAll := strings.CutPrefix(string(f), "all-")
+	return fault(name), hitsAll
+}
 
 type load string
 
@@ -89,11 +103,17 @@ func scenarios() []scenario {
 			}
 		}
 	}
+	for _, l := range []language{python, golang} {
+		all = append(all, scenario{l, light, shortWrite, unavailable}, scenario{l, light, shortRead, allSlow}, scenario{l, light, shortRead, allRaising})
+	}
 	return all
 }
 
 // isRepeated reports whether the row runs in several rounds.  Repeating all would take over an hour.
-func (s scenario) isRepeated() bool { return s.load == light && s.method == shortRead }
+func (s scenario) isRepeated() bool {
+	_, hitsAll := s.fault.ofServer()
+	return s.load == light && s.method == shortRead && !hitsAll
+}
 
 // words returns the words by which -only selects the row.
 func (s scenario) words() []string {
@@ -113,7 +133,7 @@ func selectScenarios(only string) ([]scenario, error) {
 	}
 	if len(rows) == 0 {
 		return nil, fmt.Errorf("-only: no row has all of %q; the words are python, go; light, half; "+
-			"short, long, write; killed, frozen, slow, raising", only)
+			"short, long, write; killed, frozen, slow, raising, unavailable, all-slow, all-raising", only)
 	}
 	return rows, nil
 }

@@ -17,11 +17,13 @@ const (
 
 	retries = `{"name": [{}], "retryPolicy": {
 		"maxAttempts": 5, "initialBackoff": "0.01s", "maxBackoff": "0.1s", "backoffMultiplier": 2,
-		"retryableStatusCodes": ["UNAVAILABLE", "UNKNOWN"]%s}}`
+		"retryableStatusCodes": [%s]%s}}`
+	anyFailure = `"UNAVAILABLE", "UNKNOWN"`
+	noEffect   = `"ABORTED"`
 )
 
-// attemptMargin is how much longer than the method grpcio waits for one attempt.  It leaves time for
-// another attempt before the call is late.
+// attemptMargin is how much longer than the method grpcio waits for one attempt, and the tuned
+// pyro-cluster for a hedge.  It leaves time for another attempt before the call is late.
 const attemptMargin = 100 * time.Millisecond
 
 // serviceConfig returns the policies of a gRPC client.
@@ -40,6 +42,9 @@ func serviceConfig(s scenario, name system) string {
 
 // methodConfig returns the retry policy, or nothing for a method that may not be retried.
 func methodConfig(s scenario) string {
+	if s.fault == unavailable {
+		return fmt.Sprintf(retries, noEffect, "")
+	}
 	if !s.method.readOnly {
 		return ""
 	}
@@ -48,7 +53,7 @@ func methodConfig(s scenario) string {
 	attemptTimeout := s.method.work + attemptMargin
 	hasTimeForRetry := attemptTimeout+s.method.work < deadline
 	if s.language != python || !hasTimeForRetry {
-		return fmt.Sprintf(retries, "")
+		return fmt.Sprintf(retries, anyFailure, "")
 	}
-	return fmt.Sprintf(retries, fmt.Sprintf(`, "perAttemptRecvTimeout": "%.3fs"`, attemptTimeout.Seconds()))
+	return fmt.Sprintf(retries, anyFailure, fmt.Sprintf(`, "perAttemptRecvTimeout": "%.3fs"`, attemptTimeout.Seconds()))
 }

@@ -9,8 +9,8 @@ import (
 )
 
 const tableHead = `
-| failed / late calls | calls/s | fault | pyro-cluster | gRPC, round robin | gRPC, tuned |
-|---|--:|---|--:|--:|--:|
+| failed / late calls | calls/s | fault | pyro-cluster | pyro-cluster, tuned | gRPC, round robin | gRPC, tuned |
+|---|--:|---|--:|--:|--:|--:|
 `
 
 // row is the result of a scenario.
@@ -20,7 +20,7 @@ type row struct {
 	cells map[system]cell
 }
 
-// String returns the row in Markdown.  The cell of pyro-cluster is bold if it loses.
+// String returns the row in Markdown.  A cell of pyro-cluster is bold if it loses.
 func (r row) String() string {
 	contract := "not retried"
 	if r.method.readOnly {
@@ -28,18 +28,23 @@ func (r row) String() string {
 	}
 	work := strings.NewReplacer("ms", " ms", "s", " s").Replace(r.method.work.String())
 
-	ours, plain, tuned := r.cells[pyroCluster], r.cells[grpcPlain], r.cells[grpcTuned]
-	ourText := ours.String()
-	if ours.losesTo(plain) || ours.losesTo(tuned) {
-		ourText = "**" + ourText + "**"
+	plain, tuned := r.cells[grpcPlain], r.cells[grpcTuned]
+	marked := func(ours cell) string {
+		if ours.losesTo(plain) || ours.losesTo(tuned) {
+			return "**" + ours.String() + "**"
+		}
+		return ours.String()
 	}
-	return fmt.Sprintf("| %s, %s, %s | %s | %s | %s | %s | %s |",
-		r.language, work, contract, measure.Number(r.rate), r.fault, ourText, plain, tuned)
+	fault := strings.ReplaceAll(string(r.fault), "-", " ")
+	return fmt.Sprintf("| %s, %s, %s | %s | %s | %s | %s | %s | %s |",
+		r.language, work, contract, measure.Number(r.rate), fault, marked(r.cells[pyroCluster]), marked(r.cells[pyroTuned]), plain, tuned)
 }
 
 // cell has a system's tally of each round.
 type cell []tally
 
+func allCalls(t tally) int    { return t.calls }
+func methodRuns(t tally) int  { return t.runs }
 func failedCalls(t tally) int { return t.failed }
 func lateCalls(t tally) int   { return t.late }
 func harmedCalls(t tally) int { return t.failed + t.late }
@@ -60,9 +65,12 @@ func (c cell) losesTo(other cell) bool {
 	return hasMore(failedCalls) || hasMore(harmedCalls)
 }
 
-// String returns "failed / late".  A dagger marks noise in any round.
+// String returns "failed / late", and the runs per call if they were counted.  A dagger marks noise in any round.
 func (c cell) String() string {
 	text := summary(c.values(failedCalls)) + " / " + summary(c.values(lateCalls))
+	if runs := measure.Median(c.values(methodRuns)); runs > 0 {
+		text += fmt.Sprintf(", %.1f runs", runs/measure.Median(c.values(allCalls)))
+	}
 	isNoisy := slices.ContainsFunc(c, func(t tally) bool { return t.noise > 0 })
 	if isNoisy {
 		text += " †"

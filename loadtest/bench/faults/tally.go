@@ -14,6 +14,8 @@ type tally struct {
 	calls, failed, late int
 	// noise counts the calls that were failed or late before the fault, as on a busy machine.
 	noise int
+	// runs counts how often the method has begun after the fault.  It is zero unless all servers got the fault.
+	runs int
 }
 
 func (t tally) String() string {
