@@ -49,8 +49,9 @@ class Member:
         uri: The URI of its object.
         zone: Its zone, or an empty string.
         weight: Its share of the calls, relative to the other members.
-        alive: Whether it gets calls. This is false while it is dead, unready or drained.
-        standby: Whether it waits for the active member of an active/standby group to fail.
+        alive: Whether it is healthy. This is false while it is dead, unready or drained.
+        standby: Whether clients skip it for another member. That holds for all but the active member of an
+            active/standby group, and for an unready or drained member while a healthier one exists.
         reason: Why it is not alive, or an empty string.
     """
 
