@@ -3,6 +3,7 @@ package memberstats
 import (
 	"fmt"
 	"math"
+	"regexp"
 	"slices"
 )
 
@@ -70,6 +71,22 @@ func evaluate(members []Member, evidence []counts, allRaise bool) {
 			m.Problem, m.Evidence = Hung, fmt.Sprintf("none of the last %.0f attempts to call it was answered in time", c.calls)
 		case m.Total.Oldest >= maxSilent && countsOf(&m.Total).open >= minPiledUp && m.Calls == 0 && peerIsQuick:
 			m.Problem, m.Evidence = Hung, fmt.Sprintf("%d calls have run for up to %.0f s, and it answers none while its peers do", m.Total.Running, m.Total.Oldest)
+		}
+	}
+}
+
+// unavailableError matches the text of a member's latest error, which Python begins with the method.
+var unavailableError = regexp.MustCompile(`^(\S+: )?Unavailable(:|$)`)
+
+// markUnavailable reports the members that keep refusing calls with Unavailable.  That needs no
+// comparison with their peers, because the member itself says that it is broken.
+func markUnavailable(members []Member, raisedInARow []float64) {
+	for i := range members {
+		m := &members[i]
+		keepsRaising := m.Calls > 0 && raisedInARow[i] >= minCalls
+		if keepsRaising && m.Problem != Hung && unavailableError.MatchString(m.Total.Error) {
+			m.Problem = Failing
+			m.Evidence = fmt.Sprintf("its last %.0f calls have failed, and it says that it is Unavailable", raisedInARow[i])
 		}
 	}
 }

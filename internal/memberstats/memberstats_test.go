@@ -130,6 +130,28 @@ func TestAllBeginToRaise(t *testing.T) {
 	}
 }
 
+// Unlike an ordinary exception, Unavailable says that the member is broken, even if all its peers are too.
+func TestAllAreUnavailable(t *testing.T) {
+	for _, text := range []string{"Unavailable: no database", "order: Unavailable: no database"} {
+		synctest.Test(t, func(t *testing.T) {
+			g := newGroup()
+			for i := range uris {
+				g.call(i, 20, 0, errors.New(text))
+			}
+			g.report(t)
+			for _, m := range g.Group("g", uris) {
+				if m.Problem != Failing || !strings.Contains(m.Evidence, "Unavailable") || strings.Contains(m.Evidence, "database") {
+					t.Errorf("%s: got %q, %q", text, m.Problem, m.Evidence)
+				}
+			}
+			g.call(0, 1, 0, nil)
+			if got := g.report(t); got[0] != "" {
+				t.Errorf("%s: after a success: got %q", text, got[0])
+			}
+		})
+	}
+}
+
 func TestFiguresRestartAndExpiry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup()

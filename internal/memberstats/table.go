@@ -175,5 +175,6 @@ func (t *Table) Group(name string, uris []string) (members []Member) {
 	}
 	t.mu.Unlock()
 	evaluate(members, evidence, allRaise(members, raisedInARow))
+	markUnavailable(members, raisedInARow)
 	return members
 }
