@@ -66,6 +66,8 @@ func (w *sceneWorker) begin(number int) (time.Duration, error) {
 		return 0, python.KeyError.New("no such item")
 	case fault == "raising":
 		return 0, errBroken
+	case fault == "unavailable":
+		return 0, errUnavailable
 	case fault == "slow" || fault == "overloaded":
 		return w.scene.work + 500*time.Millisecond, nil
 	}
@@ -108,8 +110,11 @@ func (sc *scene) addMember(host string, isFirst bool) {
 	process := g.Start(host)
 	d := g.serveIn(process, host, core.DaemonOptions{})
 	opts := expose.Options{Serial: s["calls"] == "serial" || (isFirst && s["fault"] == "overloaded")}
-	if s["calls"] == "long_idempotent" {
+	switch s["calls"] {
+	case "long_idempotent":
 		opts.Contracts = map[string]expose.Contract{"work": expose.Idempotent}
+	case "read_only":
+		opts.Contracts = map[string]expose.Contract{"work": expose.ReadOnly}
 	}
 	uri, err := d.Register("worker", &sceneWorker{sc, isFirst}, opts)
 	g.must(err)
@@ -131,6 +136,14 @@ func (sc *scene) caller() Keyed {
 	case "pick_first":
 		opts.Pick = PickFirst()
 		opts.Pick(sc.members[:1])
+	}
+	switch sc.situation["option"] {
+	case "retry_on":
+		opts.RetryOn = []error{errBroken.Class}
+	case "hedge_after":
+		opts.HedgeAfter = sc.work + 50*time.Millisecond
+	case "silence_timeout":
+		opts.SilenceTimeout = 300 * time.Millisecond
 	}
 	p := New("workers", sc.members, opts)
 	sc.g.t.Cleanup(func() { p.Close() })

@@ -15,9 +15,10 @@ import (
 
 // situationTable is testdata/situations.json, which explains itself.
 type situationTable struct {
-	Dimensions map[string][]string
-	Seconds    map[string]float64
-	Rows       []situationRow
+	Dimensions  map[string][]string
+	OnlyIfNamed map[string][]string `json:"only_if_named"`
+	Seconds     map[string]float64
+	Rows        []situationRow
 }
 
 type situationRow struct {
@@ -36,6 +37,18 @@ func (s situation) matches(row situationRow) bool {
 		}
 	}
 	return true
+}
+
+// fillRows gives each row the values of the dimensions that it omits.
+func (table *situationTable) fillRows() {
+	for dimension, special := range table.OnlyIfNamed {
+		usual := slices.DeleteFunc(slices.Clone(table.Dimensions[dimension]), func(value string) bool { return slices.Contains(special, value) })
+		for _, row := range table.Rows {
+			if row.When[dimension] == nil {
+				row.When[dimension] = usual
+			}
+		}
+	}
 }
 
 // situations returns all combinations for Go, shuffled so that the first ones are a fair sample.
@@ -80,9 +93,10 @@ func TestSituations(t *testing.T) {
 	if err := json.Unmarshal(data, &table); err != nil {
 		t.Fatal(err)
 	}
+	table.fillRows()
 	all := table.situations()
 	for _, s := range all[:tier.Samples(len(all))] {
-		name := fmt.Sprintf("%s-%s-%s-%s-%s", s["fault"], s["calls"], s["client"], s["routing"], s["proxy"])
+		name := fmt.Sprintf("%s-%s-%s-%s-%s-%s", s["fault"], s["calls"], s["client"], s["routing"], s["proxy"], s["option"])
 		t.Run(name, func(t *testing.T) {
 			simulate(t, func(t *testing.T, g *simGroup) {
 				work := time.Duration(table.Seconds[s["calls"]] * float64(time.Second))

@@ -8,6 +8,7 @@ from pathlib import Path
 import Pyro5.api
 import pyro_cluster as pc
 import pytest
+from pyro_cluster._client._options import check_options
 from pyro_cluster._server._connection import Connection
 from pyro_cluster._server._dispatch import Dispatcher
 from simulated_service import Call, Run, Service, World
@@ -15,7 +16,7 @@ from simulated_service import Call, Run, Service, World
 TABLE = json.loads((Path(__file__).parents[3] / "failover/testdata/situations.json").read_text())
 WARM_CALLS, COUNTED_CALLS, INTERVAL = 50, 150, 0.1
 FAULT_AT = (WARM_CALLS + 0.5) * INTERVAL
-METHODS = {"long_idempotent": "idempotent", "oneway": "oneway", "stream": "items"}
+METHODS = {"long_idempotent": "idempotent", "oneway": "oneway", "stream": "items", "read_only": "read_only"}
 
 
 class Worker(Service):
@@ -31,6 +32,8 @@ class Worker(Service):
             raise KeyError(number)
         if fault == "raising":
             raise ValueError("broken")
+        if fault == "unavailable":
+            raise pc.Unavailable("no database")
         scene.scheduler.sleep(call.seconds + (0.5 if fault in ("slow", "overloaded") else 0))
 
     @Pyro5.api.oneway
@@ -51,6 +54,8 @@ class Scene(World):
 
     def __init__(self, monkeypatch, situation):
         self.situation, self.idle_streams = situation, []
+        if situation["option"] != "none":
+            self.node = "127.0.0.1:9090"  # The options do not apply to a member that counts as a node.
         super().__init__(monkeypatch, 1, 3, zone="zone0" if situation["routing"] == "zone" else None)
         share = 1 / 3 if situation["fault"].endswith("bad_arguments") else 0
         self.bad_arguments = {number for number in range(WARM_CALLS + COUNTED_CALLS) if self.rng.random() < share}
@@ -65,12 +70,20 @@ class Scene(World):
         group = await super()._members(*args)
         for number, member in enumerate(group["members"]):
             member["zone"] = f"zone{number}"
+            member["id"] = f"10.0.0.{number + 1}"  # as in Go's runner, so that the key belongs to the first member
         if self.situation["routing"] == "weights":
             group["members"][0]["weight"] = 8
         return group
 
     def _proxy(self):
-        return pc.Proxy(self.client(0), "it", Worker, 10)
+        option, seconds = self.situation["option"], TABLE["seconds"][self.situation["calls"]]
+        options = check_options(
+            retry_on=ValueError if option == "retry_on" else (),
+            hedge_after=seconds + 0.05 if option == "hedge_after" else None,
+            silence_timeout=0.3 if option == "silence_timeout" else None,
+        )
+        proxy = pc.Proxy(self.client(0), "it", Worker, 10, options=options)
+        return pc.by_key(proxy, "item") if self.situation["routing"] == "key" else proxy
 
     def _stop(self):
         self._dead.add(0)  # It refuses new connections.
@@ -129,7 +142,7 @@ def error_of(function):
 
 def situations():
     """Yield the combinations that Python's proxy has. The quick tests run a tenth of them."""
-    dimensions = TABLE["dimensions"] | {"routing": ["equal", "weights", "zone"], "proxy": ["python"]}
+    dimensions = TABLE["dimensions"] | {"routing": ["equal", "weights", "zone", "key"], "proxy": ["python"]}
     rng = random.Random(1)
     for values in itertools.product(*dimensions.values()):
         marks = () if rng.random() < 0.1 else pytest.mark.long
@@ -139,7 +152,12 @@ def situations():
 
 
 def rows_of(situation):
-    return [row for row in TABLE["rows"] if all(situation[key] in values for key, values in row["when"].items())]
+    return [row for row in TABLE["rows"] if matches(situation, row["when"])]
+
+
+def matches(situation, when):
+    is_unnamed = any(situation[key] in values and key not in when for key, values in TABLE["only_if_named"].items())
+    return not is_unnamed and all(situation[key] in values for key, values in when.items())
 
 
 @pytest.mark.parametrize("situation", list(situations()))
