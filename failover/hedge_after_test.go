@@ -170,8 +170,11 @@ func TestOptionsKeepTheCallID(t *testing.T) {
 				}
 				g.proxyWith(opts).Call(t.Context(), "work", nil)
 				pass(time.Second)
-				if len(w.ids) != 2 || <-w.ids != <-w.ids || interceptions != 1 {
-					t.Errorf("want two runs with one id, and one interception (got %d)", interceptions)
+				if len(w.ids) != 2 || interceptions != 1 {
+					t.Fatalf("got %d runs and %d interceptions, want 2 and 1", len(w.ids), interceptions)
+				}
+				if first, second := <-w.ids, <-w.ids; first != second {
+					t.Errorf("the runs have the ids %s and %s", first, second)
 				}
 			})
 		})
