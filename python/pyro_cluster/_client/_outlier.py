@@ -29,6 +29,8 @@ class FailureRate:
         self._ejected_at = self._failed_at = self._succeeded_at = 0.0
         self._unanswered = 0
         self._unanswered_at = 0.0
+        self._ended_streams = 0
+        self._stream_finished_at = 0.0  # when a stream last ended without raising
         self._streaks: dict[str, int] = {}  # by method, the number of calls that have raised in a row
 
     @property
@@ -54,7 +56,24 @@ class FailureRate:
             self._unanswered += 1
             self._unanswered_at = time.monotonic()
 
-    def fail(self, sent: float, group: Iterable[FailureRate], has_spare_zone: bool = False) -> None:
+    def note_end_of_stream(self, has_raised: bool) -> None:
+        self._ended_streams += 1
+        if not has_raised:
+            self._stream_finished_at = time.monotonic()
+
+    def _last_success(self, of_stream: bool) -> float:
+        """Return when the member last did what another has failed at.
+
+        Opening a stream counts as a success. A member that has just joined must not seem better at streams only because
+        few have ended there yet.
+        """
+        if not of_stream:
+            return self._succeeded_at
+        return self._stream_finished_at if self._ended_streams >= _MIN_SAMPLES else 0.0
+
+    def fail(
+        self, sent: float, group: Iterable[FailureRate], has_spare_zone: bool = False, is_of_stream: bool = False
+    ) -> None:
         """Count a failure. A spare zone gets no calls to compare with, so a hung member gives way to it without any."""
         self._samples += 1
         self._rate += _GAIN * (1 - self._rate)
@@ -63,7 +82,9 @@ class FailureRate:
         if sent <= self._ejected_at:  # A call that was sent before the ejection is not a trial call.
             return
         relapse = self.outlier or now < self._next_trial + _MAX_PENALTY
-        has_better_peer = any(peer._succeeded_at > previous and self._is_worse_than(peer) for peer in group)
+        has_better_peer = any(
+            peer._last_success(is_of_stream) > previous and self._is_worse_than(peer) for peer in group
+        )
         self.outlier = has_better_peer or (self.is_hung and has_spare_zone)
         if self.outlier:
             self._penalty = min(max(2 * self._penalty, _MIN_PENALTY), _MAX_PENALTY) if relapse else _MIN_PENALTY

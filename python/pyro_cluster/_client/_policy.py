@@ -40,12 +40,8 @@ class Policy:
     def note_result(self, member: Member, sent: float) -> None:
         """Record that the method has returned. ``sent`` is the time at which the request was sent."""
 
-    def note_stream(self, member: Member, sent: float) -> None:
-        """Record that the method has returned an iterator."""
-        self.note_result(member, sent)
-
-    def note_exception(self, attempt: Attempt, members: list[Member]) -> None:
-        """The method has raised."""
+    def note_exception(self, attempt: Attempt, members: list[Member], is_of_stream: bool = False) -> None:
+        """The method has raised, or the generator that it returned has."""
 
     def note_failure(self, attempt: Attempt, members: list[Member]) -> None:
         """The attempt has got no answer, or none in time."""
@@ -82,17 +78,9 @@ class Balanced(Policy):
     def note_result(self, member: Member, sent: float) -> None:
         member.failures.succeed(sent)
 
-    def note_stream(self, member: Member, sent: float) -> None:
-        # A stream counts when it ends. Otherwise a new member would seem better only because none has ended there yet.
-        # The exception is a trial call, since its stream may never end.
-        if member.failures.outlier:
-            member.failures.succeed(sent)
-        else:
-            member.failures.note_answer()
-
-    def note_exception(self, attempt: Attempt, members: list[Member]) -> None:
+    def note_exception(self, attempt: Attempt, members: list[Member], is_of_stream: bool = False) -> None:
         attempt.member.failures.note_answer()
-        self._count_failure(attempt, members)
+        self._count_failure(attempt, members, is_of_stream)
 
     def note_failure(self, attempt: Attempt, members: list[Member]) -> None:
         self._leader = None
@@ -104,7 +92,7 @@ class Balanced(Policy):
         self._count_failure(attempt, near)
         attempt.is_late = True
 
-    def _count_failure(self, attempt: Attempt, members: list[Member]) -> None:
+    def _count_failure(self, attempt: Attempt, members: list[Member], is_of_stream: bool = False) -> None:
         failures = attempt.member.failures
         spares = (member for member in members if member.in_other_zone and member.is_healthy)
         has_spare_zone = not attempt.member.in_other_zone and any(spares)
@@ -112,7 +100,7 @@ class Balanced(Policy):
         if is_counted:
             return
         was_outlier = failures.outlier
-        failures.fail(attempt.sent, (member.failures for member in members), has_spare_zone)
+        failures.fail(attempt.sent, (member.failures for member in members), has_spare_zone, is_of_stream)
         if failures.outlier and not was_outlier:
             log.warning("%s fails far more often than the other members, and gets few calls", attempt.member.uri)
 
@@ -129,7 +117,7 @@ class Sticky(Policy):
     def note_result(self, member: Member, sent: float) -> None:
         self.preferred = member.location
 
-    def note_exception(self, attempt: Attempt, members: list[Member]) -> None:
+    def note_exception(self, attempt: Attempt, members: list[Member], is_of_stream: bool = False) -> None:
         self.note_result(attempt.member, attempt.sent)
 
 

@@ -295,7 +295,7 @@ class SlowPath:
         stream = attempt.reply.annotations.pop(_annotations.STREAM, None)
         if not stream:
             raise errors.ProtocolError("the result is an iterator, but the server does not allow streaming")
-        policy.note_stream(attempt.member, attempt.sent)
+        policy.note_result(attempt.member, attempt.sent)
         group.returns_stream[call.name] = True
         stream_id = bytes(stream).decode()
         items = AsyncRemoteIterator(
@@ -357,12 +357,12 @@ class SlowPath:
 
 def _note_end_of_stream(group: Group, attempt: Attempt, method: str, has_raised: bool) -> None:
     """Record how a generator has ended. Its opening proves little, since its body had not run by then."""
+    attempt.member.failures.note_end_of_stream(has_raised)
     if has_raised:
         attempt.member.failures.extend_streak(method)
-        group.policy.note_exception(attempt, group.members)
+        group.policy.note_exception(attempt, group.members, is_of_stream=True)
     else:
         attempt.member.failures.end_streak(method)
-        group.policy.note_result(attempt.member, attempt.sent)
 
 
 def _may_offer(call: Call, member: Member) -> bool:
