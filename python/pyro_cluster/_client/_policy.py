@@ -89,7 +89,8 @@ class Balanced(Policy):
 
     def note_late(self, attempt: Attempt, members: list[Member]) -> None:
         near = [member for member in members if member.is_as_near_as(attempt.member)]
-        self._count_failure(attempt, near)
+        # An outlier is compared with all members, or it would return for lack of a better one in its own zone.
+        self._count_failure(attempt, members if attempt.member.failures.outlier else near)
         attempt.is_late = True
 
     def _count_failure(self, attempt: Attempt, members: list[Member], is_of_stream: bool = False) -> None:
