@@ -174,7 +174,8 @@ class Retries:
     def _member_after_decline(self) -> Member:
         """Return a member that the call has not asked. If there is none, the caller gets the error at once."""
         ejected = [member for member in self._group.members if member.ejected]
-        member = self._pick([*self._tried, *ejected])
+        stays_with_key = self._call.key_hash is not None
+        member = None if stays_with_key else self._pick([*self._tried, *ejected])
         if member is None or not self._declines.allow_another() or not self._pay(is_hedge=False):
             raise self._declines.failure()
         return member
