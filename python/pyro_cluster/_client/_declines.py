@@ -23,6 +23,8 @@ class Declines:
     def allow_another(self) -> bool:
         """Report whether the call may go to one more member, and pay for that."""
         group = self._group
+        if not self.members:
+            return True
         if len(self.members) >= _MAX_DECLINES or time.monotonic() >= self._call.deadline:
             return False
         if self._paid < len(self.members):

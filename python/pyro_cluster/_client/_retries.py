@@ -323,7 +323,7 @@ class Retries:
         for member in sluggish:
             member.probe()  # it may have recovered
         another = self._pick([*self._tried, *silent, *sluggish, *(attempt.member for attempt in call.attempts)])
-        if another is None or not self._pay(is_hedge=may_be_busy):
+        if another is None or not self._declines.allow_another() or not self._pay(is_hedge=may_be_busy):
             return None
         return another
 
