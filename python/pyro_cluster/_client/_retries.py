@@ -105,7 +105,7 @@ class Retries:
         earlier = (each for each in call.attempts if attempt is None or each.sent < attempt.sent)
         follows_another = bool(call.errors) or any(earlier)
         began = attempt.sent if attempt else self._chosen_at
-        return follows_another and began - call.started >= PROBE_AFTER
+        return follows_another and began - call.started >= min(PROBE_AFTER, call.timeout / 4)
 
     def _warn_of_crashes(self) -> None:
         """Point to max_crashes. Do so once, because a rolling restart can break the connections of many calls."""
