@@ -102,6 +102,8 @@ class Call:
     """How many attempts have ended without showing whether the method ran."""
     raised: BaseException | None = None
     """The latest exception of the method after which the call has gone on."""
+    raised_annotations: Mapping[str, bytes] = _EMPTY
+    """The response annotations that came with it."""
     _lost_before_raised = 0
     rounds = 0
     """How often all members have failed."""
@@ -161,6 +163,7 @@ class Call:
             return None
         self.raised, self.errors = None, _EMPTY  # The exception's traceback will lead back to the call.
         self.has_raised = True
+        current_context.response_annotations = dict(self.raised_annotations)
         return raised
 
     @property

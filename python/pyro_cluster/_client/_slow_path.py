@@ -267,6 +267,7 @@ class SlowPath:
                 value = with_remote_traceback(as_received(value, call.name), member.location)
                 if self._goes_on_after(attempt, value):
                     member.readmit()
+                    call.raised_annotations = end_to_end(reply.annotations)
                     raise Declined(value, has_run=True)
             elif outcome is Outcome.ITERATOR:
                 value = self._iterator(attempt)

@@ -50,6 +50,10 @@ class Shop:
         yield self._member
         yield self._work()
 
+    @pc.read_only
+    def subscribe(self):
+        return itertools.repeat(self._work())
+
 
 class ScriptedGroup(World):
     """Member number n takes ``seconds[n]`` for a call, and then raises ``errors[n]()`` unless that is None."""

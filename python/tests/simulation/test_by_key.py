@@ -104,3 +104,14 @@ def test_a_with_block_keeps_the_key(group):
     for key, member in zip(KEYS, expected, strict=True):
         with pc.by_key(group.proxy(), key) as keyed:
             assert keyed.plain() == member
+
+
+@in_group()
+def test_a_key_stays_after_unavailable_while_all_members_are_unready(group):
+    keyed = keyed_at_first(group)
+    for member in range(3):
+        group.change(member, alive=False, reason="unready")
+    group.errors[0] = pc.Unavailable
+    with pytest.raises(pc.NotExecuted):
+        keyed.plain()
+    assert group.ran_at() == [0]

@@ -46,3 +46,29 @@ def test_a_member_whose_streams_fail_gets_at_most_its_share(group, peers_take):
     members = [member for member, _ in group.load(lambda: follow(group), rate=20, seconds=15)]
     assert set(members) == {0, 1, 2}
     assert members.count(0) < 0.42 * len(members)  # a third, plus chance and the calls until it is known to fail
+
+
+@pytest.mark.parametrize("fault", ["raises", "hangs"])
+@in_group()
+def test_a_member_that_cannot_open_streams_is_ejected_while_those_of_its_peers_stay_open(group, fault):
+    if fault == "raises":
+        group.errors[0] = ValueError
+    else:
+        group.seconds[0] = 1000
+    results = group.load(group.proxy(timeout=1).subscribe, rate=2, seconds=100)
+    assert sum(isinstance(result, Exception) for result, _ in results) < 30
+    for result, _ in results:
+        if not isinstance(result, Exception):
+            result.close()
+
+
+@in_group(members=2)
+def test_a_hedge_that_runs_out_of_a_short_timeout_ejects_nobody(group, caplog):
+    caplog.set_level(logging.INFO, "pyro_cluster")
+    group.prefer(0)
+    group.warm_up()
+    group.seconds = [5, 0.15]
+    with pytest.raises(pc.OutcomeUnknown):
+        group.proxy(timeout=0.3, hedge_after=0.2).read()
+    assert group.ran_at() == [0, 1]
+    assert "127.0.0.1:2 is ejected" not in caplog.text

@@ -158,3 +158,12 @@ def test_a_member_that_answers_other_calls_gets_no_probes(group):
     before = group.connections()
     group.load(proxy.read, rate=100, seconds=2)
     assert group.connections() <= before + 1  # for the second call in flight
+
+
+@in_group(zone="here")
+def test_a_late_trial_call_does_not_readmit_the_hung_member_of_a_zone(group):
+    group.entries[0]["zone"] = "here"
+    group.warm_up()
+    group.seconds[0] = 1000
+    results = group.load(group.proxy(timeout=2, hedge_after=0.05).read, rate=10, seconds=120)
+    assert sum(isinstance(result, Exception) for result, _ in results) < 30

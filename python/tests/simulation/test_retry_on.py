@@ -5,6 +5,7 @@ import functools
 
 import pyro_cluster as pc
 import pytest
+from Pyro5.callcontext import current_context
 from scripted_group import DatabaseDown, in_group
 
 UNAVAILABLE = functools.partial(pc.Unavailable, "no database")
@@ -132,3 +133,23 @@ def test_an_interceptor_sees_one_call(monkeypatch):
         assert (len(group.runs), seen) == (2, ["read"])
 
     check(monkeypatch)
+
+
+@in_group(members=10)
+def test_at_most_five_members_decline_while_the_first_is_silent(group):
+    break_first(group, None)
+    group.seconds[0], group.errors[1:] = 1, [DatabaseDown] * 9
+    group.scheduler.later(0.1, lambda: group.stop(0))
+    with pytest.raises(pc.OutcomeUnknown):
+        group.proxy(retry_on=DatabaseDown).idempotent()
+    assert len(group.runs) == 1 + 5
+
+
+@in_group(members=2)
+def test_the_last_exception_does_not_come_with_older_response_annotations(group):
+    group.warm_up()
+    group.errors = [DatabaseDown] * 2
+    current_context.response_annotations = {"TAGS": b"of an earlier call"}
+    with pytest.raises(DatabaseDown):
+        group.proxy(retry_on=DatabaseDown).read()
+    assert current_context.response_annotations == {}
