@@ -2,6 +2,7 @@ package failover
 
 import (
 	"context"
+	"errors"
 	"net"
 	"net/netip"
 	"sync"
@@ -72,7 +73,9 @@ func (k *keepalive) isSilent(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, k.pause())
 	defer cancel()
 	err := g.pingers.get(k.member.uri, k.dials.Address(), g.opts.Proxy).Ping(ctx)
-	if g.passesHealthCheck(err) {
+	// Under TLS, a proxy's error page looks like a server that does not admit this client.
+	isForeignAnswer := errors.Is(err, core.ErrNotAdmitted) && evidence.Of(err) == evidence.None
+	if g.passesHealthCheck(err) && !isForeignAnswer {
 		k.member.readmit(g.now())
 		return false
 	}

@@ -23,7 +23,7 @@ var allLiveness = flag.Bool("simulate.liveness", false, "run TestLiveness with e
 
 // quickFailures has one failure for each conclusion that a watcher can draw.
 func quickFailures() []failure {
-	names := []string{nxdomain, "SERVFAIL", dnsTimeout, "relay-closes", silentRelay, alertOfRelay, "unknown-error"}
+	names := []string{nxdomain, "SERVFAIL", dnsTimeout, "relay-closes", "relay-sends-garbage", silentRelay, alertOfRelay, "unknown-error"}
 	errnos := []syscall.Errno{syscall.ECONNREFUSED, syscall.EHOSTUNREACH, syscall.EADDRNOTAVAIL}
 	return slices.DeleteFunc(allFailures(), func(f failure) bool {
 		return !slices.Contains(names, f.name) && !slices.Contains(errnos, f.errno)
