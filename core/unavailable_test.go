@@ -79,7 +79,7 @@ func onBothConnections(t *testing.T, test func(t *testing.T, plain bool)) {
 func expectUnavailable(t *testing.T, call string, err error) {
 	t.Helper()
 	e, ok := errors.AsType[*python.Exception](err)
-	if !ok || !e.NotExecuted || e.Error() != "DaemonError: the member is unavailable: no database" {
+	if !ok || !e.NotExecuted || e.Error() != "TimeoutError: the member is unavailable: no database" {
 		t.Errorf("%s: got %v with the outcome %v, want a refusal", call, err, core.OutcomeOf(err))
 	} else if e.Attributes["_pyroErrorCode"] != "overloaded" || e.Attributes["_pyroUnavailable"] != true || len(e.Attributes) != 2 {
 		t.Errorf("%s: the refusal has the attributes %v", call, e.Attributes)

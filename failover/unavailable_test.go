@@ -10,7 +10,6 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
-	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/simnet"
 )
 
@@ -28,7 +27,7 @@ func (g *simGroup) joinUnavailable(n int, opts expose.Options) *simWorker {
 func expectRefusal(t *testing.T, err error, w *simWorker, runs int32) {
 	t.Helper()
 	isRefusal := core.OutcomeOf(err) == core.CallNotExecuted && strings.Contains(err.Error(), "the member is unavailable: no database")
-	if !isRefusal || !errors.Is(err, python.DaemonError) || w.runs.Load() != runs {
+	if !isRefusal || !errors.Is(err, builtinTimeout) || w.runs.Load() != runs {
 		t.Errorf("got %v after %d runs, want a refusal after %d", err, w.runs.Load(), runs)
 	}
 }

@@ -14,7 +14,7 @@ func OfMethod(err error) error {
 	// The naming and group clients wrap the exceptions that they receive, and a received exception
 	// has a traceback.  A service that relays an exception on purpose returns it unwrapped.
 	isNestedNaming := e.Is(python.NamingError) && !isBare && e.Traceback != nil
-	isNestedRefusal := e.Is(python.DaemonError) && e.NotExecuted
+	isNestedRefusal := e.NotExecuted && (e.Is(python.DaemonError) || Of(e) == Unavailable)
 	switch {
 	case isNestedNaming:
 		return python.PyroError.New("NamingError in the remote method: %s", e.Text())

@@ -14,7 +14,10 @@ import (
 const Unavailable Code = "unavailable"
 
 const (
-	unavailableClass     = python.DaemonError
+	// unavailableClass is the class of an overload.  After any other, a Go client of release 0.9 would
+	// move a call by key to the next member.
+	unavailableClass = python.ExceptionClass("builtins.TimeoutError")
+
 	unavailablePrefix    = "the member is unavailable: "
 	unavailableAttribute = "_pyroUnavailable"
 	// sessionAttribute marks the refusal of an object that has an instance for each connection.

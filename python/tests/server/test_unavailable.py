@@ -117,11 +117,11 @@ def test_the_call_is_refused(cluster, serve, cls, options):
 
 def test_a_stock_client_gets_a_daemon_error(serve):
     with Pyro5.api.Proxy(serve(Shop()).uri) as proxy:
-        with pytest.raises(Pyro5.errors.DaemonError) as raised:
+        with pytest.raises(TimeoutError) as raised:
             proxy.order()
         assert raised.value.args == (REFUSAL,)
         assert vars(raised.value) == {"_pyroErrorCode": "overloaded", "_pyroUnavailable": True}
-        pytest.raises(Pyro5.errors.DaemonError, proxy.unprintable).match("the member is unavailable")
+        pytest.raises(TimeoutError, proxy.unprintable).match("the member is unavailable")
 
 
 def test_the_router_tries_another_member(shared_cluster, cluster, serve):
@@ -144,7 +144,7 @@ def test_a_batch_is_refused_only_at_its_first_call(serve, method):
         batch = Pyro5.api.BatchProxy(proxy)
         getattr(batch, method)()
         batch.succeed()
-        assert pytest.raises(Pyro5.errors.DaemonError, batch).value._pyroUnavailable
+        assert pytest.raises(TimeoutError, batch).value._pyroUnavailable
         assert proxy.count() == 1
 
         batch = Pyro5.api.BatchProxy(proxy)
@@ -227,9 +227,11 @@ def test_it_does_not_refuse_the_outer_call_if_it_escapes_from_a_nested_call(clus
 
     proxy = cluster.proxy(serve(Front()).name)
     for call in proxy.plain, proxy.awaited:
-        with pytest.raises(pc.PyroError, match=r"in the remote method: .*no database") as raised:
+        # asyncio replaces a stock proxy's TimeoutError with a copy that lacks the marks of a refusal.
+        with pytest.raises((pc.PyroError, TimeoutError), match="no database") as raised:
             call()
-        assert raised.type is pc.PyroError
+        assert raised.type in (pc.PyroError, TimeoutError)
+        assert not hasattr(raised.value, "_pyroUnavailable")
 
 
 def test_a_refusal_keeps_no_local_variables_alive(cluster, serve):
@@ -253,7 +255,7 @@ def test_it_counts_as_an_exception_and_not_as_an_overload(cluster, serve):
     with Pyro5.api.Proxy(server.uri) as proxy:
         batch = Pyro5.api.BatchProxy(proxy)
         batch.order()
-        pytest.raises(Pyro5.errors.DaemonError, batch)
+        pytest.raises(TimeoutError, batch)
 
     def calls(outcome):
         labels = {"object": server.name, "method": "order", "outcome": outcome}
