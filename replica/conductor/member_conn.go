@@ -14,6 +14,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/errcode"
 	"github.com/pyro-cluster/pyro-cluster/internal/sys/tcpdial"
 )
 
@@ -290,6 +291,9 @@ func (l *memberConn) receive() {
 		if err == nil {
 			reply, err = l.conn.ReceiveUpTo(l.fence.service.replyLimit(&j), j.request)
 		}
+		if err == nil {
+			reply, err = withoutRefusal(j.request, reply)
+		}
 		if err != nil {
 			l.err = l.explain(err)
 			if j.onCrash != nil && l.closedBy.Load() == nil && (previous == nil || !endsConnection(previous)) {
@@ -328,6 +332,16 @@ var errUnasked = errors.New("conductor: a member has sent an unsolicited message
 
 // maxErrorBytes bounds the replies that [endsConnection] inspects.
 const maxErrorBytes = 64 << 10
+
+// withoutRefusal replaces the refusal that follows Unavailable with an ordinary exception.  Other members
+// may run the same call, so the client must not hear that it was not executed.
+func withoutRefusal(request *pipeline.Request, reply *pipeline.Reply) (*pipeline.Reply, error) {
+	e, ok := reply.Err().(*python.Exception)
+	if !ok || errcode.Of(e) != errcode.Unavailable {
+		return reply, nil
+	}
+	return request.RaisedReply(python.PyroError.New("%s", e.Text()))
+}
 
 // endsConnection reports whether a stock server closes the connection after this answer, without
 // running the requests behind it.  It does so after a SerializeError, as for an argument of a class
