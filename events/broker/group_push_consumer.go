@@ -220,14 +220,15 @@ func (c *pushConsumer) noteUnreachable(ctx context.Context, cause error) bool {
 	c.stateMu.Lock()
 	first := c.failure.err == nil
 	c.failure.record(cause)
-	away, l, spare := time.Since(c.failure.since), c.consumer, c.removable
+	since, l, spare := c.failure.since, c.consumer, c.removable
 	c.stateMu.Unlock()
+	isExcused := c.isExcused(cause, since)
 	log := c.log.With("topic", c.id.topic, "subscription", c.id.name, "uri", l.uri, "error", cause)
 	switch {
 	case first:
 		log.Warn("events: callback is unreachable")
-	case c.couldNotCheck(cause) && away < uncheckedGracePeriod: // It may be healthy, so it is not removed yet.
-	case c.id.isOfBus() && away > callbackGracePeriod && !c.isBusy(cause):
+	case isExcused: // It may be healthy, so it is not removed yet.
+	case c.id.isOfBus() && time.Since(since) > callbackGracePeriod && !c.isBusy(cause):
 		log.Warn("events: subscriber of the message bus is gone")
 		_, err := c.cursors.run(ctx, removal(c.id))
 		return err == nil

@@ -32,6 +32,8 @@ type fence struct {
 	accepts     atomic.Bool               // the callback's port has accepted the latest connection
 	isUnchecked atomic.Bool               // the latest connection has failed for a reason that may be this node's own
 	hasRaised   atomic.Bool               // a call has raised since the last checkConnection
+
+	uncheckedAt time.Time // the latest failure that may have been this node's own; see isExcused
 }
 
 // newProxy returns the proxy for a callback. Each of its connections carries one call at a time, and
@@ -80,10 +82,15 @@ func (f *fence) isBusy(err error) bool {
 	return f.accepts.Load() && errors.Is(err, context.DeadlineExceeded)
 }
 
-// couldNotCheck reports whether a ping, or a call that did not run, has failed for a reason that may be
-// this node's own. A proxy also refuses a connection that would use up the node's reserve of files.
-func (f *fence) couldNotCheck(err error) bool {
-	return f.isUnchecked.Load() || evidence.Of(err) == evidence.NotTried
+// isExcused takes the error of a ping, or of a call that did not run. It reports whether a callback that
+// has been failing since a time must stay, because recent failures may have been this node's own. Only
+// the goroutine that makes the attempts may call it.
+func (f *fence) isExcused(err error, failingSince time.Time) bool {
+	// A proxy also refuses a connection that would use up the node's reserve of files.
+	if f.isUnchecked.Load() || evidence.Of(err) == evidence.NotTried {
+		f.uncheckedAt = time.Now()
+	}
+	return time.Since(f.uncheckedAt) < callbackGracePeriod && time.Since(failingSince) < uncheckedGracePeriod
 }
 
 // leased reports whether the lease is valid.

@@ -245,11 +245,7 @@ func (w *worker) giveUp(cause error) bool {
 	if w.failingSince.IsZero() {
 		w.failingSince = time.Now()
 	}
-	grace := callbackGracePeriod
-	if w.couldNotCheck(cause) {
-		grace = uncheckedGracePeriod
-	}
-	if time.Since(w.failingSince) < grace {
+	if w.isExcused(cause, w.failingSince) || time.Since(w.failingSince) < callbackGracePeriod {
 		return false
 	}
 	return w.end("callback fails: " + cause.Error())

@@ -373,6 +373,8 @@ func TestLivenessOfUncheckedCallback(t *testing.T) {
 			s.must("subscribe", service.Call(t.Context(), "subscribe", nil, "news", s.first.uri))
 			s.must("publish", service.Call(t.Context(), "publish", nil, "news", 0))
 			time.Sleep(outage)
+			s.failNew(failure{connect: failWith(syscall.ECONNREFUSED)}, s.paths(s.first))
+			time.Sleep(5 * time.Second) // The outage must not have used up the usual grace period.
 			s.repair()
 			time.Sleep(10 * time.Second)
 			if hasArrived := s.first.events.Load() > 0; hasArrived != isKept {
