@@ -167,3 +167,15 @@ def test_a_late_trial_call_does_not_readmit_the_hung_member_of_a_zone(group):
     group.seconds[0] = 1000
     results = group.load(group.proxy(timeout=2, hedge_after=0.05).read, rate=10, seconds=120)
     assert sum(isinstance(result, Exception) for result, _ in results) < 30
+
+
+@in_group(zone="here")
+def test_the_member_of_a_zone_that_hung_and_is_now_only_slow_gets_its_calls_back(group):
+    group.entries[0]["zone"] = "here"
+    group.warm_up()
+    proxy = group.proxy(timeout=2, hedge_after=0.05)
+    group.seconds[0] = 1000
+    group.load(proxy.read, rate=5, seconds=30)
+    group.seconds[0] = 0.08
+    results = group.load(proxy.read, rate=3, seconds=90)
+    assert {member for member, _ in results[-20:]} == {0}
