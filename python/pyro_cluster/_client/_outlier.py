@@ -23,6 +23,7 @@ class FailureRate:
     def __init__(self) -> None:
         self.outlier = False
         self._rate = 0.0
+        self._call_rate = 0.0  # the same without the exceptions of streams, which a new member has had no time for
         self._samples = 0
         self._penalty = 0.0
         self._next_trial = 0.0
@@ -41,10 +42,12 @@ class FailureRate:
         self._samples += 1
         self._unanswered = 0
         self._rate *= 1 - _GAIN
+        self._call_rate *= 1 - _GAIN
         self._succeeded_at = time.monotonic()
         if self.outlier and sent > self._ejected_at:
             self.outlier = False
             self._rate /= 2
+            self._call_rate /= 2
 
     def note_answer(self) -> None:
         """Record an answer that is not a success, such as an exception. It shows that the member does not hang."""
@@ -77,13 +80,15 @@ class FailureRate:
         """Count a failure. A spare zone gets no calls to compare with, so a hung member gives way to it without any."""
         self._samples += 1
         self._rate += _GAIN * (1 - self._rate)
+        if not is_of_stream:
+            self._call_rate += _GAIN * (1 - self._call_rate)
         now = time.monotonic()
         previous, self._failed_at = self._failed_at, now
         if sent <= self._ejected_at:  # A call that was sent before the ejection is not a trial call.
             return
         relapse = self.outlier or now < self._next_trial + _MAX_PENALTY
         has_better_peer = any(
-            peer._last_success(is_of_stream) > previous and self._is_worse_than(peer) for peer in group
+            peer._last_success(is_of_stream) > previous and self._is_worse_than(peer, is_of_stream) for peer in group
         )
         self.outlier = has_better_peer or (self.is_hung and has_spare_zone)
         if self.outlier:
@@ -100,11 +105,12 @@ class FailureRate:
         """Report whether a method keeps raising here, unlike at the peer."""
         return self._streaks.get(method, 0) >= _FAILING_STREAK and self._rate > _FAILING_FACTOR * peer._rate
 
-    def _is_worse_than(self, peer: FailureRate) -> bool:
+    def _is_worse_than(self, peer: FailureRate, at_streams: bool) -> bool:
         if peer.outlier or peer._samples < _MIN_SAMPLES:
             return False
-        rate = peer._rate / (1 - (1 - _GAIN) ** peer._samples)  # corrects for the start at 0
-        return self._rate >= max(rate + _MARGIN, rate * _PEER_FACTOR)
+        own, theirs = (self._rate, peer._rate) if at_streams else (self._call_rate, peer._call_rate)
+        theirs /= 1 - (1 - _GAIN) ** peer._samples  # corrects for the start at 0
+        return own >= max(theirs + _MARGIN, theirs * _PEER_FACTOR)
 
     def begin_trial(self, now: float) -> bool:
         """Report whether an outlier is due for a trial call, which the caller then makes."""

@@ -50,6 +50,9 @@ class Shop:
         yield self._member
         yield self._work()
 
+    def look_up(self):
+        raise KeyError
+
     @pc.read_only
     def subscribe(self):
         return itertools.repeat(self._work())

@@ -34,6 +34,7 @@ def test_streams_that_all_end_by_raising_eject_nobody_when_a_member_joins(group,
     group.seconds, group.errors = [4] * 3, [TimeoutError] * 3
     late, group.entries[2] = group.entries[2], {}
     group.scheduler.spawn(lambda: group.change(2, **late), after=9)
+    group.scheduler.spawn(lambda: group.load(group.proxy().look_up, rate=2, seconds=18))  # It raises everywhere too.
     results = group.load(lambda: follow(group), rate=20, seconds=18)
     assert {member for member, _ in results} == {0, 1, 2}
     assert "fails far more often" not in caplog.text
