@@ -76,7 +76,7 @@ func evaluate(members []Member, evidence []counts, allRaise bool) {
 }
 
 // unavailableError matches the text of a member's latest error, which Python begins with the method.
-var unavailableError = regexp.MustCompile(`^(\S+: )?Unavailable(:|$)`)
+var unavailableError = regexp.MustCompile(`^(\S+: )?Unavailable: refused the call: `)
 
 // markUnavailable reports the members that keep refusing calls with Unavailable.  That needs no
 // comparison with their peers, because the member itself says that it is broken.

@@ -132,7 +132,7 @@ func TestAllBeginToRaise(t *testing.T) {
 
 // Unlike an ordinary exception, Unavailable says that the member is broken, even if all its peers are too.
 func TestAllAreUnavailable(t *testing.T) {
-	for _, text := range []string{"Unavailable: no database", "order: Unavailable: no database"} {
+	for _, text := range []string{"Unavailable: refused the call: no database", "order: Unavailable: refused the call: no database"} {
 		synctest.Test(t, func(t *testing.T) {
 			g := newGroup()
 			for i := range uris {
@@ -150,6 +150,18 @@ func TestAllAreUnavailable(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestOwnExceptionNamedUnavailableIsOrdinary(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGroup()
+		for i := range uris {
+			g.call(i, 20, 0, errors.New("book: Unavailable: seat 12 is taken"))
+		}
+		if got := g.report(t); strings.Join(got, "") != "" {
+			t.Errorf("got %q", got)
+		}
+	})
 }
 
 func TestFiguresRestartAndExpiry(t *testing.T) {

@@ -53,6 +53,7 @@ from ._stats import EXCEPTION, NOT_EXECUTED, OK, SLOW, STATS, Totals
 log = logging.getLogger("pyro_cluster.serve")
 
 MAX_ONEWAY = 1000
+_REFUSED = "refused the call: "  # By this, the nodes tell a refusal from an application's own class named Unavailable.
 _LOG_INTERVAL = 10.0  # seconds between two tracebacks of one method and class of exception
 
 
@@ -308,7 +309,7 @@ class Dispatcher:
             if isinstance(error, Unavailable) and not self._is_replicated:
                 if call._encoder is not None:
                     call._encoder.drop_exception()
-                self._log(member, error)
+                self._log(member, error, _REFUSED)
                 raise MemberUnavailable(error) from error
             if call._encoder is not None:
                 call._encoder.keep_exception(error)
@@ -431,12 +432,12 @@ class Dispatcher:
         except RuntimeError:  # out of threads
             run()
 
-    def _log(self, member: str, error: Exception) -> None:
+    def _log(self, member: str, error: Exception, remark: str = "") -> None:
         key, now = (member, type(error).__name__), time.monotonic()
         self.totals.raised.add(class_name(error))
         text = ": ".join(key)
         with contextlib.suppress(Exception):  # The error's __str__ may raise.
-            text += f": {str(error)[:200]}"
+            text += f": {remark}{str(error)[:200]}"
         self.latest_error = now, text.encode(errors="replace").decode()
         with self._log_lock:
             if now - self._logged.get(key, -math.inf) < _LOG_INTERVAL:

@@ -262,3 +262,15 @@ def test_it_counts_as_an_exception_and_not_as_an_overload(cluster, serve):
         return REGISTRY.get_sample_value("pyro_server_calls_total", labels)
 
     assert (calls("exception"), calls("not_executed")) == (2, 0)
+
+
+@pytest.mark.long
+def test_the_status_reports_a_lone_member_that_keeps_refusing(cluster, serve, shared_cluster):
+    name = serve(Shop()).name
+
+    def is_reported():
+        pytest.raises(pc.NotExecuted, cluster.proxy(name).order)
+        members = shared_cluster.run("ns", "members", name)
+        return "failing" in members and "no database" in members
+
+    wait_until(is_reported)
