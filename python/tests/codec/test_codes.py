@@ -11,7 +11,7 @@ from pyro_cluster._codec._codes import Code, code_of
 def test_code_and_message_are_those_of_the_manual(code):
     manual = (Path(__file__).parents[3] / "docs/node-api.md").read_text()
     prefix = re.search(rf"^\| `{code.value}` \| \S+ \| `(.*?)` \|", manual, re.MULTILINE)[1]
-    if code != "overloaded":  # no server sends that one without its code
+    if code not in ("overloaded", "unavailable"):  # no server sends these without their code
         assert code_of(errors.PyroError(prefix)) == code
     assert code_of(ValueError(prefix)) is None
     reworded = errors.PyroError("other words")
