@@ -22,6 +22,7 @@ class FailureRate:
 
     def __init__(self) -> None:
         self.outlier = False
+        self.is_only_slow = False  # whether its last failure was a result that came late
         self._rate = 0.0
         self._call_rate = 0.0  # the same without the exceptions of streams, which a new member has had no time for
         self._samples = 0
@@ -52,9 +53,15 @@ class FailureRate:
     def note_answer(self) -> None:
         """Record an answer that is not a success, such as an exception. It shows that the member does not hang."""
         self._unanswered = 0
+        self.is_only_slow = False
+
+    def note_late_result(self) -> None:
+        self._unanswered = 0
+        self.is_only_slow = True
 
     def note_no_answer(self, sent: float) -> None:
         """Calls that were in flight together count once, since a program may have cancelled all for its own reasons."""
+        self.is_only_slow = False
         if sent >= self._unanswered_at:
             self._unanswered += 1
             self._unanswered_at = time.monotonic()

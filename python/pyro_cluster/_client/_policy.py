@@ -89,9 +89,9 @@ class Balanced(Policy):
 
     def note_late(self, attempt: Attempt, members: list[Member]) -> None:
         near = [member for member in members if member.is_as_near_as(attempt.member)]
-        # A hung outlier is compared with all members, or it would return for lack of a better one in its own zone.
-        is_hung_outlier = attempt.member.failures.outlier and attempt.member.failures.is_hung
-        self._count_failure(attempt, members if is_hung_outlier else near)
+        # A broken outlier is compared with all members, or it would return for lack of a better one in its own zone.
+        is_broken_outlier = attempt.member.failures.outlier and not attempt.member.failures.is_only_slow
+        self._count_failure(attempt, members if is_broken_outlier else near)
         attempt.is_late = True
 
     def _count_failure(self, attempt: Attempt, members: list[Member], is_of_stream: bool = False) -> None:

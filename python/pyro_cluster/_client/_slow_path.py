@@ -258,7 +258,7 @@ class SlowPath:
             if outcome is RETURNED:
                 member.failures.end_streak(call.name)
                 if attempt.is_late:
-                    member.failures.note_answer()
+                    member.failures.note_late_result()
                 else:
                     group.policy.note_result(member, attempt.sent)
             elif outcome is RAISED:

@@ -179,3 +179,17 @@ def test_the_member_of_a_zone_that_hung_and_is_now_only_slow_gets_its_calls_back
     group.seconds[0] = 0.08
     results = group.load(proxy.read, rate=3, seconds=90)
     assert {member for member, _ in results[-20:]} == {0}
+
+
+@in_group(zone="here")
+def test_the_member_of_a_zone_that_hung_and_now_raises_late_stays_ejected(group):
+    group.entries[0]["zone"] = "here"
+    group.warm_up()
+    proxy = group.proxy(timeout=2, hedge_after=0.05)
+    group.seconds[0] = 1000
+    group.load(proxy.read, rate=5, seconds=30)
+    group.seconds[0] = 0.1
+    group.errors[0] = RuntimeError("no database")
+    group.runs.clear()
+    results = group.load(proxy.read, rate=3, seconds=180)
+    assert group.ran_at().count(0) < len(results) / 10
