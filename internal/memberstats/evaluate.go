@@ -75,8 +75,9 @@ func evaluate(members []Member, evidence []counts, allRaise bool) {
 	}
 }
 
-// unavailableError matches the text of a member's latest error, which Python begins with the method.
-var unavailableError = regexp.MustCompile(`^(\S+: )?Unavailable: refused the call: `)
+// unavailableError matches the text of a member's latest error.  It begins with the exception's class, which may
+// be a subclass of Unavailable, and Python puts the method before that.
+var unavailableError = regexp.MustCompile(`^(\S+: ){1,2}refused the call: `)
 
 // markUnavailable reports the members that keep refusing calls with Unavailable.  That needs no
 // comparison with their peers, because the member itself says that it is broken.

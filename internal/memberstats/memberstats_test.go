@@ -132,7 +132,11 @@ func TestAllBeginToRaise(t *testing.T) {
 
 // Unlike an ordinary exception, Unavailable says that the member is broken, even if all its peers are too.
 func TestAllAreUnavailable(t *testing.T) {
-	for _, text := range []string{"Unavailable: refused the call: no database", "order: Unavailable: refused the call: no database"} {
+	for _, text := range []string{
+		"Unavailable: refused the call: no database",
+		"order: Unavailable: refused the call: no database",
+		"order: NoDatabase: refused the call: no database", // a subclass
+	} {
 		synctest.Test(t, func(t *testing.T) {
 			g := newGroup()
 			for i := range uris {
