@@ -83,26 +83,26 @@ func isReplicated(m core.Metadata) bool {
 	return false
 }
 
-// warnOfIdleOptions logs, once for each option, that it applies to no method of a member's object.
-func (p *Proxy) warnOfIdleOptions(ctx context.Context, m core.Metadata) {
+// warnOfIneffectiveOptions logs, once for each option, that it applies to no method of a member's object.
+func (p *Proxy) warnOfIneffectiveOptions(ctx context.Context, m core.Metadata) {
 	warn := func(option, reason string) {
 		p.opts.Logger.LogAttrs(ctx, slog.LevelWarn, "option has no effect", slog.String("group", p.group),
 			slog.String("option", option), slog.String("reason", reason))
 	}
 	if len(p.opts.RetryOn) > 0 {
-		if reason := p.whyIdle(m, mayRetryException, "no method is read-only or idempotent"); reason != "" {
+		if reason := p.whyIneffective(m, mayRetryException, "no method is read-only or idempotent"); reason != "" {
 			p.retryOnWarning.Do(func() { warn("RetryOn", reason) })
 		}
 	}
 	if p.opts.HedgeAfter > 0 {
-		if reason := p.whyIdle(m, mayHedgeAfter, "no method is read-only or hedged"); reason != "" {
+		if reason := p.whyIneffective(m, mayHedgeAfter, "no method is read-only or hedged"); reason != "" {
 			p.hedgeAfterWarning.Do(func() { warn("HedgeAfter", reason) })
 		}
 	}
 }
 
-// whyIdle returns why an option for the given contracts applies to no call of an object, or "".
-func (p *Proxy) whyIdle(m core.Metadata, applies func(expose.Contract) bool, noMethod string) string {
+// whyIneffective returns why an option for the given contracts applies to no call of an object, or "".
+func (p *Proxy) whyIneffective(m core.Metadata, applies func(expose.Contract) bool, noMethod string) string {
 	qualifies := func(method string) bool {
 		return applies(mergeContracts(p.opts.Contracts[method], m.Contracts[method]))
 	}

@@ -185,7 +185,7 @@ type Proxy struct {
 
 	checkOptions      func() (exceptionClasses, error) // runs Options.check once; nil unless Options.needsCheck
 	crashWarning      sync.Once                        // see warnOfCrashes
-	retryOnWarning    sync.Once                        // see warnOfIdleOptions
+	retryOnWarning    sync.Once                        // see warnOfIneffectiveOptions
 	hedgeAfterWarning sync.Once
 
 	mu      sync.Mutex // guards what follows

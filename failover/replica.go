@@ -150,7 +150,7 @@ func (p *Proxy) connect(ctx context.Context, r *replica, timeout time.Duration) 
 	r.handshake.Store(int64(time.Since(began)))
 	if p.opts.needsCheck() {
 		r.isReplicated.Store(isReplicated(m))
-		p.warnOfIdleOptions(ctx, m)
+		p.warnOfIneffectiveOptions(ctx, m)
 	}
 	pin := r.endpoint.pin()
 	r.pin.Store(&pin)

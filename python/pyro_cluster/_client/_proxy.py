@@ -26,7 +26,7 @@ from ._calling import make_call
 from ._core import Client, check_timeout
 from ._crashes import check_max_crashes
 from ._group import Group
-from ._idle_options import warn_of_idle_options
+from ._ineffective_options import warn_of_ineffective_options
 from ._iterator import AsyncRemoteIterator, RemoteIterator
 from ._options import NO_OPTIONS, Options
 
@@ -78,7 +78,7 @@ async def _call_with_options(
     try:
         return await (_call_typed(group, call, signature) if signature else make_call(group, call))
     finally:
-        warn_of_idle_options(group, options, declared)
+        warn_of_ineffective_options(group, options, declared)
 
 
 class _Base:

@@ -12,7 +12,7 @@ from ._group import Group
 from ._options import Options
 
 
-def warn_of_idle_options(group: Group, options: Options, declared: Mapping[str, Contract]) -> None:
+def warn_of_ineffective_options(group: Group, options: Options, declared: Mapping[str, Contract]) -> None:
     """Log one warning for each option of a group. ``declared`` has the contracts of the caller's class."""
     metadata = group.metadata
     if metadata is None:
@@ -26,11 +26,11 @@ def warn_of_idle_options(group: Group, options: Options, declared: Mapping[str, 
     for option, has_value in is_set.items():
         if has_value and option not in group.checked_options:
             group.checked_options.add(option)
-            if reason := _why_idle(option, group, metadata, declared):
+            if reason := _why_ineffective(option, group, metadata, declared):
                 log.warning("%s has no effect on calls of %s, because %s", option, group.name, reason)
 
 
-def _why_idle(option: str, group: Group, metadata: Metadata, declared: Mapping[str, Contract]) -> str | None:
+def _why_ineffective(option: str, group: Group, metadata: Metadata, declared: Mapping[str, Contract]) -> str | None:
     if option == "silence_timeout":
         if metadata.is_forwarded:
             return "the nodes forward its calls"
