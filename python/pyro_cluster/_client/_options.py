@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from .._errors import CommunicationError, InvalidArgument
 from .._io._runtime import check_seconds
+from ._outcome import is_denied_call
 
 ExceptionClasses = type[Exception] | tuple[type[Exception], ...]
 
@@ -29,11 +30,6 @@ class Options(NamedTuple):
 
 
 NO_OPTIONS = Options()
-
-
-def is_denied_call(error: BaseException) -> bool:
-    """Report whether the ACL has refused a call."""
-    return type(error) is PermissionError and " may not call:" in str(error)
 
 
 def check_options(retry_on: ExceptionClasses, hedge_after: float | None, silence_timeout: float | None) -> Options:

@@ -64,6 +64,11 @@ def _is_unknown_object(error: BaseException) -> bool:
     return traceback.count('File "') == 1
 
 
+def is_denied_call(error: BaseException) -> bool:
+    """Report whether the ACL has refused a call."""
+    return type(error) is PermissionError and " may not call:" in str(error)
+
+
 class Failed(Exception):
     """An attempt has failed, and another member may do better."""
 

@@ -9,7 +9,7 @@ import time
 from .._errors import Closed, NotExecuted, OutcomeUnknown
 from .._tally import Tally, class_name
 from ._call import Call
-from ._options import is_denied_call
+from ._outcome import is_denied_call
 
 _INTERVAL = 1.0  # seconds between two reports, at least
 _LATE_AFTER = 0.5  # seconds after which a cancelled call counts as late, as it does at a server
