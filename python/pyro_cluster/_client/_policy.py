@@ -98,8 +98,8 @@ class Balanced(Policy):
         failures = attempt.member.failures
         spares = (member for member in members if member.in_other_zone and member.is_healthy)
         has_spare_zone = not attempt.member.in_other_zone and any(spares)
-        is_counted = attempt.is_late and not (has_spare_zone and failures.is_hung)
-        if is_counted:
+        was_counted_as_late = attempt.is_late and not (has_spare_zone and failures.is_hung)
+        if was_counted_as_late:
             return
         was_outlier = failures.outlier
         failures.fail(attempt.sent, (member.failures for member in members), has_spare_zone, is_of_stream)

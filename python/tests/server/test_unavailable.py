@@ -115,7 +115,7 @@ def test_the_call_is_refused(cluster, serve, cls, options):
     assert shop.runs == 6
 
 
-def test_a_stock_client_gets_a_daemon_error(serve):
+def test_a_stock_client_gets_a_timeout_error(serve):
     with Pyro5.api.Proxy(serve(Shop()).uri) as proxy:
         with pytest.raises(TimeoutError) as raised:
             proxy.order()
