@@ -58,6 +58,16 @@ _AXES = Mode(
 MODES = [Mode(*values) for values in itertools.product(*_AXES)]
 
 
+def _spare_ports(nodes):
+    """Return the ports that a local cluster has reserved for nodes 4 to 7, which have four ports each.
+
+    A port that the system chooses may have belonged to a server of another test. That test's nodes still probe it, and
+    a server with TLS then logs a warning.
+    """
+    first = int(nodes.addresses[0].rpartition(":")[2])
+    return range(first + 3 * 4, first + 7 * 4)
+
+
 class Deployment(contextlib.ExitStack):
     """Three nodes that know the users ann and joe, and the user service for the servers."""
 
@@ -78,8 +88,11 @@ class Deployment(contextlib.ExitStack):
         leader = self.nodes.leader()
         self.node_of = {"ann": self.nodes.addresses[leader], "joe": self.nodes.addresses[leader - 1]}
 
+        inner_port, *other_ports = _spare_ports(self.nodes)
+        self._ports = itertools.cycle(other_ports)
         self._cluster = self.enter_context(self.connect(pc.connect, "service"))
-        self.enter_context(pc.Server("inner", mode_objects.Plain(), acl=True, **self._server_options()))
+        inner = pc.Server("inner", mode_objects.Plain(), acl=True, port=inner_port, **self._server_options())
+        self.enter_context(inner)
 
     def _write_secrets(self):
         (self._directory / "secrets").write_text("\n".join(self._secrets.values()))
@@ -138,6 +151,7 @@ class Deployment(contextlib.ExitStack):
             mode_objects.class_for(mode)(),
             replicated=mode.is_replicated,
             acl=not mode.is_replicated,
+            port=next(self._ports),
             interceptors=[mode_objects.interceptor] if mode.is_intercepted else [],
             **self._server_options(),
         )
