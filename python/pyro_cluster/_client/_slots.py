@@ -65,7 +65,7 @@ class Slots(Semaphore):
         while True:
             if time.monotonic() >= self._next_step_at:
                 self.resize()
-            steps_ahead = max(self._queue.index(ticket) - self._permits, 0) // _LARGE_STEP
+            steps_ahead = self._count_ahead_of(ticket) // _LARGE_STEP
             reached_at = time.monotonic() + (1 + steps_ahead) * _GROWTH_INTERVAL
             if await self._wait(ticket, min(reached_at, deadline)):
                 return True
@@ -82,11 +82,11 @@ class Slots(Semaphore):
         """Adjust the number of slots to the limit and to the number of calls."""
         if self._limit is None:
             return
-        wanted = min(max(len(self._queue), self._permits), self._limit())
+        wanted = min(max(self._count_tickets(), self._permits), self._limit())
         if wanted > self._permits:
             wanted = self._permits + self._take_step(wanted - self._permits)
         self._permits = max(wanted, self._least)
-        self._wake_holders()
+        self._grant_free_permits()
 
     def _take_step(self, missing: int) -> int:
         """Return how many slots to add now."""
@@ -102,7 +102,7 @@ class Slots(Semaphore):
 
     def _extra(self, now: float) -> int:
         """Return the number of slots above the initial number, after dropping them if they are no longer needed."""
-        if len(self._queue) > self._least:
+        if self._count_tickets() > self._least:
             self._needed_at = now
         elif now - self._needed_at > _KEEP_EXTRA:
             self._permits = self._least
