@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import bisect
 import collections
 import math
 import threading
@@ -67,6 +68,27 @@ class _Waiter:
         self.woken.set()
 
 
+class _Deadlines:
+    """The deadlines of the running calls, sorted for each method, so that no arrival has to look at all calls."""
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._by_method = collections.defaultdict[str | None, list[float]](list)
+
+    def add(self, call: CallInfo) -> None:
+        with self._lock:
+            bisect.insort(self._by_method[call._member], call._deadline)
+
+    def remove(self, call: CallInfo) -> None:
+        with self._lock:
+            deadlines = self._by_method[call._member]
+            del deadlines[bisect.bisect_left(deadlines, call._deadline)]
+
+    def count_passed(self, method: str | None) -> int:
+        with self._lock:
+            return bisect.bisect_left(self._by_method[method], time.monotonic())
+
+
 class Capacity:
     """Runs up to ``limit`` calls at a time. Others wait in order, for as long as they could still finish in time."""
 
@@ -78,6 +100,7 @@ class Capacity:
         self._closed = False
         self._finished = 0  # the number of calls that have ended
         self._running: dict[CallInfo, float] = {}  # The value is when the call got its worker, or 0 without a limit.
+        self._deadlines = _Deadlines()
         self._admission = Admission()
 
     def acquire(self, call: CallInfo, caller: Caller, mid_batch: bool = False) -> None:
@@ -88,6 +111,7 @@ class Capacity:
             self._check_abandoned(call._member)
         if self.limit is None:
             self._running[call] = 0.0
+            self._deadlines.add(call)
             return
 
         with self._lock:
@@ -96,6 +120,7 @@ class Capacity:
             if self._free:
                 self._free -= 1
                 self._running[call] = time.monotonic()
+                self._deadlines.add(call)
                 return
             self._check_arrival(call, time.monotonic())
             retryable = call._deadline != math.inf and not mid_batch
@@ -104,6 +129,7 @@ class Capacity:
         self._await_turn(waiter, caller)
 
     def release(self, call: CallInfo) -> None:
+        self._deadlines.remove(call)
         if self.limit is None:
             del self._running[call]
             return
@@ -132,8 +158,7 @@ class Capacity:
             return waiting
 
     def _check_abandoned(self, method: str | None) -> None:
-        now = time.monotonic()
-        if sum(each._deadline < now and each._member == method for each in self._running.copy()) >= self._max_abandoned:
+        if self._deadlines.count_passed(method) >= self._max_abandoned:
             raise Overloaded(f"{self._max_abandoned} calls of {method} still run after their deadlines (max_abandoned)")
 
     def _await_turn(self, waiter: _Waiter, caller: Caller) -> None:
@@ -141,6 +166,7 @@ class Capacity:
         if waiter.refusal is not None:
             raise waiter.refusal
         if caller.is_lost():
+            self._deadlines.remove(waiter.call)
             with self._lock:
                 del self._running[waiter.call]
                 self._pass_turn(time.monotonic())
@@ -225,6 +251,7 @@ class Capacity:
                 continue
             self._queue.popleft()
             self._running[waiter.call] = now
+            self._deadlines.add(waiter.call)
             waiter.decide(None)
             return
         self._free += 1

@@ -351,6 +351,22 @@ def test_abandoned_calls_do_not_pile_up():
     acquire(capacity, "hang", future)
 
 
+def test_an_arrival_does_not_look_at_every_running_call():
+    class CountedDeadline(float):
+        comparisons = 0
+
+        def __lt__(self, other):
+            CountedDeadline.comparisons += 1
+            return float(self) < float(other)
+
+    capacity, future = Capacity(None), time.monotonic() + 3600
+    for _ in range(1000):
+        acquire(capacity, "wait", CountedDeadline(future))
+    CountedDeadline.comparisons = 0
+    capacity.release(acquire(capacity, "wait", CountedDeadline(future)))
+    assert CountedDeadline.comparisons < 50
+
+
 def test_aio_server_runs_methods_on_its_loop_with_the_deadline(shared_cluster):
     async def main():
         async with await pc.aio.connect(shared_cluster.address, timeout=60) as cluster:
