@@ -34,6 +34,8 @@ class AsyncioRuntime:
         self._streams: set[_Stream] = set()
         self._tasks: set[asyncio.Task[object]] = set()
         self.waiters = _Waiters()
+        # The loop reads one socket at a time, and each stream copies its bytes at once. So they share this buffer.
+        self._read_buffer = memoryview(bytearray(65536))
         reset_after_fork(self)
 
     def after_fork(self) -> None:
@@ -191,7 +193,7 @@ class _Stream(asyncio.BufferedProtocol):
     def __init__(self, runtime: AsyncioRuntime) -> None:
         self.transport: asyncio.Transport | None = None
         self._runtime = runtime
-        self._buffer: memoryview
+        self._buffer = runtime._read_buffer
         self._received: list[bytes] = []
         self._writable = True
         self._lingers = False
@@ -200,8 +202,6 @@ class _Stream(asyncio.BufferedProtocol):
         self._poll: Callable[[float | None], object]
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        # The error of a refused connection keeps the stream in a cycle, so the buffer must not exist before this.
-        self._buffer = memoryview(bytearray(65536))
         self.transport = cast(asyncio.Transport, transport)
         self.transport.set_write_buffer_limits(high=1, low=0)  # a oneway call is sent when send() returns
         sock = transport.get_extra_info("socket")
