@@ -87,6 +87,7 @@ class Client:
         self._pool = Pool(runtime, max(max_connections, DEFAULT_MAX_CONNECTIONS))
         self._backoffs = Backoffs(runtime)
         self._zone = zone
+        self._warned_of: set[str] = set()
         self.nodes = Nodes(runtime, config.nodes, lambda serializer: self._dialer(serializer, self._node_handshake))
         self.cut_off = CutOffNodes(runtime, self.nodes)
         self._directory = Directory(self._members)
@@ -208,6 +209,7 @@ class Client:
             self.config.secret,
             lambda location: location in self.nodes,
             self._zone,
+            self._warned_of,
         )
 
     async def _read_group(self, name: str, version: int | None, timeout: float | None, report: bytes) -> dict[str, Any]:

@@ -7,6 +7,7 @@ import time
 from .._codec._codes import Code
 from .._interceptor import Interceptor
 from .._io._process import PerProcess
+from .._io._runtime import log
 from . import _budget
 from ._call import TIMEOUT, Call
 from ._connection import Metadata
@@ -21,6 +22,8 @@ from ._tracer import Tracer
 # The default limit of calls in flight to each server of this project, which has no thread pool that a few clients could
 # fill.
 CALLS_PER_OWN_SERVER = 64
+
+_LONG_WAIT = 2.0  # seconds in the queue after which the default limit is worth a warning
 
 
 class Group:
@@ -96,11 +99,26 @@ class Group:
         name, deadline = call.method.name, call.deadline
         if self.metadata and name in self.metadata.time_limits:
             deadline = min(deadline, call.started + self.metadata.time_limits[name])
-        if await self.slots.wait_in_queue(call, name, deadline):
-            return
+        arrived = time.monotonic()
+        is_admitted = await self.slots.wait_in_queue(call, name, deadline)
         now = time.monotonic()
+        if now - arrived >= _LONG_WAIT:
+            self._warn_of_default_limit(now - arrived)
+        if is_admitted:
+            return
         reason = (
             f"all {self.slots.permits} connections (max_connections) were busy for {now - call.started:.3g} s, "
             f"which leaves too little of its timeout of {deadline - call.started:.3g} s"
         )
         raise call.failure(self.name, reason, TIMEOUT if now >= deadline else Code.OVERLOADED)
+
+    def _warn_of_default_limit(self, waited: float) -> None:
+        dialer = self.dialer
+        if not dialer.has_default_limit or self.policy.calls_nodes or "max_connections" in dialer.warned_of:
+            return
+        dialer.warned_of.add("max_connections")
+        log.warning(
+            "a call of %s has waited %.1f s, because this client allows only %d calls in flight to that object. "
+            "If its servers can take more, raise max_connections",
+            *(self.name, waited, self.slots.permits),
+        )

@@ -58,6 +58,8 @@ class Dialer:
     secret: Callable[[], str | None]
     is_node: Callable[[str], bool]
     zone: str | None
+    warned_of: set[str]
+    """The subjects of the warnings that a client logs only once. All its dialers share the set."""
 
 
 def is_denial(error: BaseException) -> bool:
