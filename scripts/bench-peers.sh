@@ -35,7 +35,10 @@ prepare_python() {
     sed -n 's/^dependencies = //p' pyproject.toml | grep -o '"[^"]*"' |
         xargs "$cache/python/bin/pip" install -q --disable-pip-version-check --upgrade grpcio grpcio-tools
 }
-run_python() { with_package "$cache/python/bin/python" python/bench/peers.py "$@"; }
+run_python() {
+    with_package "$cache/python/bin/python" python/bench/peers.py "$@" &&
+        with_package "$cache/python/bin/python" python/bench/concurrency.py "$@"
+}
 
 prepare_faults() {
     have "$python" || fail "no $python: run make venv"

@@ -25,3 +25,16 @@ def print_head(title: str, *columns: str) -> None:
 
 def print_row(*cells: str) -> None:
     print("|", " | ".join(cells), "|", flush=True)
+
+
+def print_table(
+    title: str, rows: Sequence[str], pairs: Sequence[tuple[str, str]], rounds: Sequence[dict[str, dict[str, float]]]
+) -> None:
+    """Print a column for each system of the rounds, and one for the ratio of each pair whose systems both ran."""
+    systems = list(rounds[0])
+    pairs = [(ours, peer) for ours, peer in pairs if ours in systems and peer in systems]
+    print_head(title, *systems, *(f"{ours} / {peer}" for ours, peer in pairs))
+    for row in rows:
+        figures = {system: [each[system][row] for each in rounds] for system in systems}
+        ratios = [ratio(figures[ours], figures[peer]) for ours, peer in pairs]
+        print_row(row, *map(median, figures.values()), *ratios)

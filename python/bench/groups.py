@@ -125,8 +125,6 @@ def free_port() -> int:
 
 
 class Grpc:
-    """It is compared only with credentials."""
-
     def _read(self, site: Site) -> tuple[bytes, bytes, bytes]:
         files = site.credentials
         assert files is not None
@@ -140,11 +138,18 @@ class Grpc:
         servicer.Add = lambda terms, _: messages.Sum(value=add(terms.a, terms.b))
         self.server = grpc.server(ThreadPoolExecutor(10))
         services.add_ServiceServicer_to_server(servicer, self.server)
-        ca, key, certificate = self._read(site)
-        credentials = grpc.ssl_server_credentials([(key, certificate)], ca, require_client_auth=True)
-        port = self.server.add_secure_port(f"{HOST}:0", credentials)
+        port = self._listen(site, self.server)
         self.server.start()
         return f"{HOST}:{port}"
+
+    def _listen(self, site: Site, server: Any) -> int:
+        import grpc
+
+        if not site.credentials:
+            return int(server.add_insecure_port(f"{HOST}:0"))
+        ca, key, certificate = self._read(site)
+        credentials = grpc.ssl_server_credentials([(key, certificate)], ca, require_client_auth=True)
+        return int(server.add_secure_port(f"{HOST}:0", credentials))
 
     def _stub(self, site: Site, addresses: list[str], is_async: bool) -> tuple[Any, Any]:
         import grpc
@@ -152,9 +157,13 @@ class Grpc:
         messages, services = grpc.protos_and_services("service.proto")
         # By default a channel stays with its first server. A list of addresses has no name for certificates to match.
         options = [NO_HTTP_PROXY, ("grpc.lb_policy_name", "round_robin"), ("grpc.ssl_target_name_override", "app")]
-        credentials = grpc.ssl_channel_credentials(*self._read(site))
-        open_channel = grpc.aio.secure_channel if is_async else grpc.secure_channel
-        return messages, services.ServiceStub(open_channel("ipv4:" + ",".join(addresses), credentials, options))
+        target = "ipv4:" + ",".join(addresses)
+        api = grpc.aio if is_async else grpc
+        if site.credentials:
+            channel = api.secure_channel(target, grpc.ssl_channel_credentials(*self._read(site)), options)
+        else:
+            channel = api.insecure_channel(target, options)
+        return messages, services.ServiceStub(channel)
 
     def connect(self, site: Site, name: str, addresses: list[str]) -> Add:
         messages, stub = self._stub(site, addresses, is_async=False)
@@ -184,6 +193,9 @@ class ZerocIce:
         self._start(site)
         servant = self.module.Service()
         servant.add = lambda a, b, _: add(a, b)
+        return self._publish(site, name, servant)
+
+    def _publish(self, site: Site, name: str, servant: Any) -> str:
         transport = "ssl" if site.credentials else "tcp"
         adapter = self.communicator.createObjectAdapterWithEndpoints("bench", f"{transport} -h {HOST}")
         adapter.add(servant, self.ice.stringToIdentity(name))

@@ -17,7 +17,7 @@ import time
 import uuid
 from collections.abc import Awaitable, Callable
 
-from figures import median, print_head, print_row, ratio
+from figures import print_table
 from groups import GROUPS, Site, production_site
 from pyro_cluster._settings._duration import parse_duration
 from pyro_cluster.testing import LocalCluster
@@ -136,17 +136,6 @@ def run_round(system: str, plain: Site, production: Site, seconds: float) -> dic
     return figures
 
 
-def print_table(rounds: list[dict[str, dict[str, float]]]) -> None:
-    systems = list(rounds[0])
-    pairs = [(ours, peer) for ours, peer in RATIOS if ours in systems and peer in systems]
-    title = f"calls per second, Python {platform.python_version()}"
-    print_head(title, *systems, *(f"{ours} / {peer}" for ours, peer in pairs))
-    for workload in WORKLOADS:
-        rates = {system: [each[system][workload] for each in rounds] for system in systems}
-        ratios = [ratio(rates[ours], rates[peer]) for ours, peer in pairs]
-        print_row(workload, *map(median, rates.values()), *ratios)
-
-
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("-systems", nargs="+", choices=COLUMNS, default=COLUMNS)
@@ -162,7 +151,7 @@ def main() -> None:
             {system: run_round(system, Site(nodes.address), production, options.duration) for system in options.systems}
             for _ in range(options.rounds)
         ]
-    print_table(rounds)
+    print_table(f"calls per second, Python {platform.python_version()}", WORKLOADS, RATIOS, rounds)
 
 
 if __name__ == "__main__":

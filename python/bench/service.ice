@@ -5,6 +5,7 @@ module Bench {
 
     interface Service {
         long add(long a, long b);
+        long slowAdd(long a, long b);
         Records echoRecords(Records value);
         Data echoData(Data value);
     }
