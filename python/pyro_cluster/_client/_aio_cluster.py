@@ -42,6 +42,7 @@ def connect(
     interceptors: Iterable[Interceptor] = ...,
     lazy: Literal[True],
     zone: str | None = ...,
+    multiplex: bool = ...,
 ) -> _LazyCluster: ...
 
 
@@ -57,6 +58,7 @@ def connect(
     interceptors: Iterable[Interceptor] = ...,
     lazy: Literal[False] = ...,
     zone: str | None = ...,
+    multiplex: bool = ...,
 ) -> Coroutine[Any, Any, Cluster]: ...
 
 
@@ -71,6 +73,7 @@ def connect(
     interceptors: Iterable[Interceptor] = (),
     lazy: bool = False,
     zone: str | None = None,
+    multiplex: bool = False,
 ) -> Awaitable[Cluster]:
     """Connect to a cluster from asyncio, and check that a node answers.
 
@@ -95,6 +98,9 @@ def connect(
             node must answer.
         zone: The zone in which this program runs. Its calls go to the members of a group that have the same `zone`, and
             to the others only if none of those can take them. By default all members are alike.
+        multiplex: Whether concurrent calls share one connection to each Python server, from release 0.10 on. The default
+            limit is then 1,024 calls in flight for each such server. Other servers and replicated objects keep a
+            connection for each call, as all do by default.
 
     Returns:
         A coroutine that returns the connection, or with `lazy` the connection itself. That belongs to the event loop
@@ -124,6 +130,7 @@ def connect(
             max_connections=max_connections,
             interceptors=interceptors,
             zone=zone,
+            multiplex=multiplex,
         )
 
     return _LazyCluster(new_client()) if lazy else _connect(new_client)

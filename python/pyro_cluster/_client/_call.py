@@ -80,6 +80,8 @@ class Call:
     first_wait = PROBE_AFTER
     """Seconds for which the fast path waits for the reply."""
 
+    needs_plain = False
+    """Whether the request must not share a multiplexed connection, because it is large or one-way."""
     typed = False
     """Whether the result is wanted as plain data, to be converted by type hints."""
     may_pack = True

@@ -53,7 +53,7 @@ async def _call(group: Group, call: Call) -> Any:
         if call.session:
             await join_session(group, call, call.session)
         if call.queued and not slots.enqueue(call):
-            await group.wait_for_slot(call)
+            await group.wait_for_slot(call, slots)
             now = time.monotonic()
 
         if group.is_stale:
@@ -77,7 +77,8 @@ async def _call(group: Group, call: Call) -> Any:
         if member is not None:
             if group.tracer:
                 group.tracer.chosen(call, member)
-            results = await first_attempt(group, call, member, now)
+            needs_plain_slot = group.plain_slots is not None and not member.multiplexes
+            results = None if needs_plain_slot else await first_attempt(group, call, member, now)
             if results:
                 _finish(group, call)
                 return results[0]
@@ -109,7 +110,7 @@ def _nest(group: Group, call: Call) -> None:
 def _finish(group: Group, call: Call) -> None:
     if call.attempts:
         call.close_attempts()
-    group.slots.release(call)
+    group.release_slots(call)
     if call.session:
         call.session.leave(call)
     if call.key is not None:

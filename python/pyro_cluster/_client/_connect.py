@@ -64,7 +64,7 @@ def _is_offered_elsewhere(group: Group, call: Call, lacking: Member) -> bool:
     return False
 
 
-def _connect_deadline(group: Group, call: Call, member: Member) -> float:
+def connect_deadline(group: Group, call: Call, member: Member) -> float:
     factor = call.timeout_factor
     all_are_slow = call.rounds > 0 and all(map(is_deadline, call.errors.values()))
     if all_are_slow and group.policy.spreads_calls:
@@ -100,20 +100,28 @@ def _learned_timeout(group: Group, call: Call, member: Member) -> float:
 
 
 async def _open(group: Group, call: Call, member: Member) -> Connection:
-    deadline = _connect_deadline(group, call, member)
+    # A member that has not multiplexed is asked again, since a later release may have taken its address.
+    return await dial(group, call, member, multiplex=member.multiplexes is False and not call.needs_plain)
+
+
+async def dial(group: Group, call: Call, member: Member, multiplex: bool) -> Connection:
+    """Return a new connection. With ``multiplex`` that is a lane, if the server agrees."""
+    deadline = connect_deadline(group, call, member)
     await member.backoff.wait_for_turn(deadline, _DIAL_TIMEOUT_SHARE * call.timeout)
     if not member.backoff.is_failing:
-        deadline = _connect_deadline(group, call, member)  # The wait for a dial that has succeeded does not count.
-    connection = await member.connect(deadline)
+        deadline = connect_deadline(group, call, member)  # The wait for a dial that has succeeded does not count.
+    connection = await (member.connect_multiplexed(deadline) if multiplex else member.connect(deadline))
+    if connection.is_lane:
+        group.note_multiplexing()
     kind_of_server_matters = call.session is not None or bool(call.method.declared)
     if connection.metadata.may_be_release_03 and kind_of_server_matters and not group.policy.calls_nodes:
-        await connection.identify_server(_connect_deadline(group, call, member))
+        await connection.identify_server(connect_deadline(group, call, member))
     return connection
 
 
 async def _ping(group: Group, call: Call, member: Member, idle: Connection) -> None:
     now = time.monotonic()
-    if_silent = if_alive = _connect_deadline(group, call, member)
+    if_silent = if_alive = connect_deadline(group, call, member)
     if now < idle.backlog_until or idle.pinned:
         # A new connection would escape the backpressure on one-way calls, or lose the session.
         if_alive = now + min((call.deadline - now) / 2, _MAX_PING_WAIT)
@@ -159,7 +167,7 @@ async def from_session(group: Group, call: Call, member: Member, session: Sessio
     Returns None if another call has connected the session meanwhile. This call then has its turn, and starts anew.
     """
     if session.member is None:
-        idle = member.take(time.monotonic(), sessionless=True)
+        idle = member.take(time.monotonic(), sessionless=True, plain=call.needs_plain)
     elif session.has_turn(call):
         idle = session.connection
     else:
@@ -190,7 +198,7 @@ async def _pin(call: Call, member: Member, connection: Connection, session: Sess
 
 
 async def _wait_behind(group: Group, call: Call, session: Session) -> None:
-    group.slots.release(call)
+    group.release_slots(call)
     with contextlib.suppress(Closed):  # the next attempt reports it
         await _take_turn(group, call, session)
         await group.take_slot(call)

@@ -18,15 +18,25 @@ from .._codec._wire import HEADER_SIZE, MAX_HANDSHAKE_BYTES, Message, encode, en
 from .._io._runtime import RemoteStopIteration, Stream
 
 # A firewall may forget a connection and tell nobody. After these seconds without a reply, ping before the next call.
-_TRUST_IDLE = 30.0
+TRUST_IDLE = 30.0
 _TRUST_ONEWAY = 1.0
 
-_ABILITIES = bytes([_annotations.TAKES_DRAIN_NOTICES])
+# A connection that carried a reply within these seconds is reused without a check, which saves a system call. A server
+# of this package never closes such a connection, and a check could miss so recent a crash anyway.
+JUST_USED = 0.0001
+
 _NOT_A_RESULT = protocol.FLAGS_EXCEPTION | protocol.FLAGS_ITEMSTREAMRESULT
 
 
 class Refused(errors.CommunicationError):  # type: ignore[misc]
     """The server rejected the handshake."""
+
+
+class NotSent(ConnectionResetError):
+    """A multiplexed connection has ended before any byte of the request was written."""
+
+    def __init__(self, message: str = "the connection was closed") -> None:
+        super().__init__(message)
 
 
 class Metadata:
@@ -64,6 +74,10 @@ class Connection:
 
     metadata: Metadata
     codec: ClientCodec
+    is_lane = False
+    """Whether it shares its socket with other calls."""
+    is_multiplexed = False
+    """Whether the handshake has agreed on multiplexing, so that _lanes.py must take the connection over."""
 
     def __init__(self, stream: Stream, serializer: Serializer, owner: Callable[[], object]) -> None:
         self.stream = stream
@@ -94,10 +108,13 @@ class Connection:
         self._is_sent = True  # whether the last request has been sent completely
         self._chunks: list[bytes] = []  # the pieces of an incomplete reply; the first has the header
 
-    async def handshake(self, object_id: str, value: object, deadline: float, token: bytes = b"") -> None:
+    async def handshake(
+        self, object_id: str, value: object, deadline: float, token: bytes = b"", multiplex: bool = False
+    ) -> None:
         payload = self.serializer.dumps({"handshake": value, "object": object_id})
-        # ABILITIES asks for the annotations of core/DESIGN.md, on a plain connection.
-        annotations = {_annotations.ABILITIES: _ABILITIES, _annotations.NO_SESSION: b"", _annotations.PACKED: b""}
+        # ABILITIES asks for the annotations of core/DESIGN.md.
+        abilities = bytes([_annotations.TAKES_DRAIN_NOTICES | (_annotations.MULTIPLEXED if multiplex else 0)])
+        annotations = {_annotations.ABILITIES: abilities, _annotations.NO_SESSION: b"", _annotations.PACKED: b""}
         if token:
             annotations[_annotations.SERVER_TOKEN] = token
         try:
@@ -113,10 +130,12 @@ class Connection:
         try:
             answer = _values.loads(serializers.serializers_by_id[reply.serializer_id], reply.data)
             if reply.type == protocol.MSG_CONNECTOK:
-                self.trusted_until = time.monotonic() + _TRUST_IDLE
+                self.trusted_until = time.monotonic() + TRUST_IDLE
                 self.metadata = Metadata(answer["meta"], reply.annotations)
                 replicated = self.metadata.is_replicated
                 self.codec = ClientCodec(self.serializer, _annotations.PACKED in reply.annotations, replicated)
+                agreed = reply.annotations.get(_annotations.ABILITIES) or b"\0"
+                self.is_multiplexed = bool(agreed[0] & abilities[0] & _annotations.MULTIPLEXED)
                 return
         except Exception as error:
             raise errors.ProtocolError(f"invalid reply to the handshake: {error!r}") from error
@@ -169,7 +188,7 @@ class Connection:
             now = time.monotonic()
             flags = protocol.FLAGS_ONEWAY
             self.trusted_until = min(self.trusted_until, now + _TRUST_ONEWAY)
-            self.backlog_until = now + _TRUST_IDLE
+            self.backlog_until = now + TRUST_IDLE
             self.stream.linger_on_close()
         sequence = self.next_sequence()
         correlation = correlation_id.bytes if correlation_id else b""
@@ -200,7 +219,7 @@ class Connection:
         while _annotations.DRAINING in reply.annotations:
             self.drain_notice_at = time.monotonic()
             reply = await self._read(deadline)
-        self.trusted_until = time.monotonic() + _TRUST_IDLE
+        self.trusted_until = time.monotonic() + TRUST_IDLE
 
         if reply.type != kind or reply.seq != self._sequence:
             raise errors.ProtocolError(
@@ -220,7 +239,7 @@ class Connection:
         if results is None:
             self._chunks.append(received)
         else:
-            self.trusted_until = now + _TRUST_IDLE
+            self.trusted_until = now + TRUST_IDLE
         return results
 
     def _as_from_member(self, received: bytes) -> bytes:

@@ -75,10 +75,13 @@ class Client:
         max_connections: int = DEFAULT_MAX_CONNECTIONS,
         interceptors: Iterable[Interceptor] = (),
         zone: str | None = None,
+        multiplex: bool = False,
     ) -> None:
         check_zone(zone)
         if max_connections < 1:
             raise ValueError(f"max_connections must be at least 1, got {max_connections!r}")
+        if not isinstance(multiplex, bool):
+            raise TypeError(f"multiplex must be True or False, got {multiplex!r}")
         self._interceptors = check_interceptors(interceptors)
         self.config = config
         self.runtime = runtime
@@ -87,6 +90,7 @@ class Client:
         self._pool = Pool(runtime, max(max_connections, DEFAULT_MAX_CONNECTIONS))
         self._backoffs = Backoffs(runtime)
         self._zone = zone
+        self._multiplex = multiplex
         self._warned_of: set[str] = set()
         self.nodes = Nodes(runtime, config.nodes, lambda serializer: self._dialer(serializer, self._node_handshake))
         self.cut_off = CutOffNodes(runtime, self.nodes)
@@ -209,6 +213,7 @@ class Client:
             self.config.secret,
             lambda location: location in self.nodes,
             self._zone,
+            self._multiplex,
             self._warned_of,
         )
 

@@ -12,6 +12,7 @@ from typing import Any
 from Pyro5.callcontext import current_context
 
 from .._codec import _fast_messages
+from .._codec._wire import MAX_MULTIPLEXED_REQUEST
 from ._attempt import Attempt
 from ._call import Call
 from ._connection import Connection
@@ -40,6 +41,9 @@ async def first_attempt(group: Group, call: Call, member: Member, now: float) ->
     except BaseException:
         member.release(connection)
         raise
+    if connection.is_lane and len(request) > MAX_MULTIPLEXED_REQUEST:
+        member.release(connection)
+        return None
 
     if group.tracer:
         group.tracer.sent(call, member, expects_reply=True)

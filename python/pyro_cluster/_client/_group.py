@@ -6,6 +6,7 @@ import time
 
 from .._codec._codes import Code
 from .._interceptor import Interceptor
+from .._io._asyncio import AsyncioRuntime
 from .._io._process import PerProcess
 from .._io._runtime import log
 from . import _budget
@@ -22,6 +23,8 @@ from ._tracer import Tracer
 # The default limit of calls in flight to each server of this project, which has no thread pool that a few clients could
 # fill.
 CALLS_PER_OWN_SERVER = 64
+CALLS_PER_MULTIPLEXING_SERVER = 1024
+_LEAST_SLOTS = 16
 
 _LONG_WAIT = 2.0  # seconds in the queue after which the default limit is worth a warning
 
@@ -33,6 +36,8 @@ class Group:
     failures = PerProcess(lambda _: Failures())
     is_stale = PerProcess(lambda _: False)
     """Whether the next call has to refresh the list of members."""
+    plain_slots = PerProcess[Slots | None](lambda _: None)
+    """Once a member multiplexes, ``slots`` are too many for plain connections. Their calls then take one of these too."""
 
     def __init__(self, name: str, dialer: Dialer, policy: Policy) -> None:
         self.name = name
@@ -42,6 +47,7 @@ class Group:
         self.metadata: Metadata | None = None  # the metadata of the member that was called last
         self.serializer_id: int = dialer.serializer.serializer_id
         self.runtime = dialer.runtime
+        self.asks_to_multiplex = dialer.multiplex and not policy.calls_nodes
         self.interceptors: tuple[Interceptor, ...] = ()
         self.tracer: Tracer | None = None
         self.used = 0.0
@@ -57,16 +63,43 @@ class Group:
     @PerProcess
     def slots(self) -> Slots:
         may_grow = self.dialer.has_default_limit and not self.policy.calls_nodes
-        return Slots(self.runtime, self.dialer.max_connections, self._most_calls if may_grow else None)
+        return Slots(self.runtime, self.dialer.max_connections, self._most_plain_calls if may_grow else None)
 
     @PerProcess
     def subset(self) -> Subset:
         return Subset(self.members if self.policy.spreads_calls else [], self.policy.random)
 
-    def _most_calls(self) -> int:
-        """Return the limit of calls in flight. It stays low until a handshake has shown what the servers are."""
+    def _most_plain_calls(self) -> int:
+        """Return the limit for plain connections. It stays low until a handshake has shown what the servers are."""
         known = [member.metadata.is_own_server for member in self.members if member.metadata is not None]
-        return CALLS_PER_OWN_SERVER * len(self.members) if known and all(known) else 0
+        # If all members multiplex, the limit is for large and one-way requests.
+        servers = sum(not member.multiplexes for member in self.members) or len(self.members)
+        return CALLS_PER_OWN_SERVER * servers if known and all(known) else 0
+
+    def _most_calls(self) -> int:
+        """Return the limit of calls in flight to a group in which some member multiplexes."""
+        if not self.dialer.has_default_limit:
+            return self.dialer.max_connections
+        limit = CALLS_PER_MULTIPLEXING_SERVER * sum(bool(member.multiplexes) for member in self.members)
+        if any(member.multiplexes is False for member in self.members):
+            limit += self._most_plain_calls() or self.dialer.max_connections
+        return limit
+
+    def note_multiplexing(self) -> None:
+        """Raise the limit of calls in flight, because a member has agreed to multiplex."""
+        if not self.slots.grows_at_once:
+            self.slots.grow_at_once(min(self.dialer.max_connections, _LEAST_SLOTS), self._most_calls)
+            if self.dialer.has_default_limit and self.plain_slots is None:
+                self.plain_slots = self._new_plain_slots()
+        self.slots.resize()
+
+    def _new_plain_slots(self) -> Slots:
+        slots = Slots(self.runtime, self.dialer.max_connections, self._most_plain_calls)
+        slots.admission = self.slots.admission
+        plain_members = [member for member in self.members if not member.multiplexes]
+        for call in {call for member in plain_members for call in member.calls}:
+            slots.enqueue(call)
+        return slots
 
     async def refresh(self, call: Call) -> None:
         """Renew a list of members that is stale."""
@@ -92,33 +125,45 @@ class Group:
     async def take_slot(self, call: Call) -> None:
         """Take a slot again, after the call has given up its first one."""
         if call.queued and not self.slots.enqueue(call):
-            await self.wait_for_slot(call)
+            await self.wait_for_slot(call, self.slots)
 
-    async def wait_for_slot(self, call: Call) -> None:
+    def release_slots(self, call: Call) -> None:
+        self.slots.release(call)
+        if self.plain_slots is not None:
+            self.plain_slots.release(call)
+
+    async def wait_for_slot(self, call: Call, slots: Slots) -> None:
         """Wait until a call that has joined the queue has a slot. Raise if it would start too late."""
         name, deadline = call.method.name, call.deadline
         if self.metadata and name in self.metadata.time_limits:
             deadline = min(deadline, call.started + self.metadata.time_limits[name])
         arrived = time.monotonic()
-        is_admitted = await self.slots.wait_in_queue(call, name, deadline)
+        is_admitted = await slots.wait_in_queue(call, name, deadline)
         now = time.monotonic()
         if now - arrived >= _LONG_WAIT:
-            self._warn_of_default_limit(now - arrived)
+            self._warn_of_default_limit(now - arrived, slots.permits)
         if is_admitted:
             return
         reason = (
-            f"all {self.slots.permits} connections (max_connections) were busy for {now - call.started:.3g} s, "
+            f"all {slots.permits} connections (max_connections) were busy for {now - call.started:.3g} s, "
             f"which leaves too little of its timeout of {deadline - call.started:.3g} s"
         )
         raise call.failure(self.name, reason, TIMEOUT if now >= deadline else Code.OVERLOADED)
 
-    def _warn_of_default_limit(self, waited: float) -> None:
+    def _warn_of_default_limit(self, waited: float, limit: int) -> None:
         dialer = self.dialer
         if not dialer.has_default_limit or self.policy.calls_nodes or "max_connections" in dialer.warned_of:
             return
         dialer.warned_of.add("max_connections")
         log.warning(
             "a call of %s has waited %.1f s, because this client allows only %d calls in flight to that object. "
-            "If its servers can take more, raise max_connections",
-            *(self.name, waited, self.slots.permits),
+            "If its servers can take more, raise max_connections%s",
+            *(self.name, waited, limit, ", or connect with multiplex=True" if self._could_multiplex() else ""),
         )
+
+    def _could_multiplex(self) -> bool:
+        """Report whether the option is off, and would let more calls run. It does not help with max_concurrency."""
+        if self.dialer.multiplex or not isinstance(self.runtime, AsyncioRuntime):
+            return False
+        known = (member.metadata for member in self.members if member.metadata is not None)
+        return any(metadata.is_package and not metadata.offers_pushback for metadata in known)

@@ -9,7 +9,7 @@ import time
 import weakref
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from typing import Protocol
+from typing import Protocol, cast
 
 from Pyro5 import protocol
 from Pyro5.core import URI
@@ -17,13 +17,15 @@ from Pyro5.errors import CommunicationError
 
 from .._codec._codes import Code, code_of
 from .._codec._values import Serializer
+from .._io._asyncio import AsyncioRuntime
 from .._io._endpoint import Endpoint, join_location
 from .._io._process import PerProcess
-from .._io._runtime import Runtime, is_deadline, log
+from .._io._runtime import Event, Runtime, is_deadline, log
 from .._settings._token import server_token
 from ._backoff import MAX_CONNECT_TIMEOUT, Backoffs, Dial, Stage
 from ._connection import Connection, Metadata, Refused
 from ._evidence import Evidence, evidence_of
+from ._lanes import Lane, MultiplexedConnection
 from ._outlier import FailureRate
 from ._pool import Pool
 
@@ -58,6 +60,7 @@ class Dialer:
     secret: Callable[[], str | None]
     is_node: Callable[[str], bool]
     zone: str | None
+    multiplex: bool
     warned_of: set[str]
     """The subjects of the warnings that a client logs only once. All its dialers share the set."""
 
@@ -93,6 +96,14 @@ def _dialling(stage: Stage) -> Iterator[Dial]:
         stage.end(dial)
 
 
+@dataclass
+class SharedDial:
+    """An attempt to make a multiplexed connection, for which all calls of a member wait."""
+
+    ended: Event
+    error: BaseException | None = None
+
+
 class _Named(Protocol):
     """All that a member knows of a call."""
 
@@ -107,6 +118,8 @@ class Member:
     streams = PerProcess[dict[object, str]](lambda _: {})  # the method of each open iterator
     _next_probe = PerProcess(lambda _: 0.0)
     _timed_probe = PerProcess(lambda _: (0.0, 0.0))  # the start and the deadline of the latest probe_within
+    shared_dial = PerProcess[SharedDial | None](lambda _: None)
+    _multiplexed = PerProcess[MultiplexedConnection | None](lambda _: None)  # the one that new calls take
 
     def __init__(self, uri: URI, dialer: Dialer, ip: str | None = None) -> None:
         self.uri = uri
@@ -126,6 +139,7 @@ class Member:
         self.evidence = Evidence.NONE  # what the latest failed probe shows, or else the error that has ejected it
         self.failures = FailureRate()
         self.metadata: Metadata | None = None  # the metadata from the latest handshake
+        self.multiplexes: bool | None = None  # its latest answer when asked to multiplex; None if it was never asked
         self._has_fast_path = False  # whether the server supports the fast path, according to the latest handshake
         self.connect_allowance = 0.0  # seconds that a connection may take, judging by the last one
         self._ips: list[str] = []  # the host's addresses when the last connection was opened
@@ -146,6 +160,8 @@ class Member:
 
     @property
     def has_idle_connection(self) -> bool:
+        if self.multiplexes:
+            return self.has_free_lane()
         idle = self._pool.servers.get(self.location)
         return bool(idle and any(connection.owner is self._ref for connection in idle[:]))
 
@@ -176,10 +192,20 @@ class Member:
     def is_as_near_as(self, other: Member) -> bool:
         return other.in_other_zone or not self.in_other_zone
 
-    def take(self, now: float, sessionless: bool = False) -> Connection | None:
-        """Return an idle connection; if ``sessionless``, only one that cannot have a session instance."""
-        idle = self._pool.servers.get(self.location)
-        connection = idle.take(self._ref, now, sessionless) if idle else None
+    def has_free_lane(self) -> bool:
+        return self._multiplexed is not None and self._multiplexed.is_usable(time.monotonic())
+
+    def take(self, now: float, sessionless: bool = False, plain: bool = False) -> Connection | None:
+        """Return an idle connection; if ``sessionless``, only one that cannot have a session instance.
+
+        If the member multiplexes, that is a lane, unless the caller asks for a ``plain`` connection.
+        """
+        connection: Connection | None
+        if self.multiplexes and not plain:
+            connection = self._multiplexed.lend(now) if self._multiplexed else None
+        else:
+            idle = self._pool.servers.get(self.location)
+            connection = idle.take(self._ref, now, sessionless) if idle else None
         if connection and connection.ips != self._ips and self.has_moved(connection):
             connection.trusted_until = connection.backlog_until = 0.0
         return connection
@@ -188,7 +214,13 @@ class Member:
         """Return the newest idle connection, if it has a fast path, and neither it nor this member needs a check."""
         if self.ejected or not self._has_fast_path:
             return None
-        return self._pool.take_ready(self.location, self._ref, self._ips, now)
+        if not self.multiplexes:
+            return self._pool.take_ready(self.location, self._ref, self._ips, now)
+        lane = self.take(now)
+        if lane is not None and now > lane.trusted_until:
+            self.release(lane)
+            return None
+        return lane
 
     def has_moved(self, connection: Connection) -> bool:
         """Report whether the host name now leads elsewhere, so that probes say nothing about the connection."""
@@ -196,12 +228,36 @@ class Member:
 
     def release(self, connection: Connection) -> None:
         """Take back a connection that has no call in flight, unless a session keeps it."""
-        if not connection.pinned:
+        if connection.pinned:
+            return
+        if connection.is_lane:
+            lane = cast(Lane, connection)
+            lane.shared.take_back(lane)
+        else:
             self._pool.put(self.location, connection)
-            if self._retired:
-                self.close_idle()
+        if self._retired:
+            self.close_idle()
 
-    async def connect(self, deadline: float) -> Connection:
+    async def connect_multiplexed(self, deadline: float) -> Connection:
+        """Like ``connect``, but ask the server to multiplex, and return a lane if it agrees."""
+        connection = await self.connect(deadline, multiplex=True)
+        self.multiplexes = connection.is_multiplexed
+        self.metadata = connection.metadata
+        if not connection.is_multiplexed:
+            return connection
+
+        if self.has_free_lane():  # Another call has connected meanwhile.
+            connection.close()
+        else:
+            runtime = cast(AsyncioRuntime, self._dialer.runtime)
+            self._multiplexed = MultiplexedConnection(runtime, connection, max(CONNECT_TIMEOUT, self.connect_allowance))
+            self._pool.keep_multiplexed(self.location, self._multiplexed)
+        lane = self.take(time.monotonic())
+        if lane is None:
+            raise ConnectionResetError("the server has ended the connection right after its handshake")
+        return lane
+
+    async def connect(self, deadline: float, multiplex: bool = False) -> Connection:
         """Open a connection, and record the outcome in the backoff. Call ``backoff.wait_for_turn`` first."""
         self._pool.expiry.start()
         self._pool.trim()
@@ -212,7 +268,7 @@ class Member:
         try:
             with _dialling(self.backoff.handshake) as dial:
                 dial.is_accepted = True
-                await self._handshake(connection, deadline)
+                await self._handshake(connection, deadline, multiplex)
         except BaseException:
             connection.close()
             raise
@@ -234,11 +290,11 @@ class Member:
         connection.ips = ips
         return connection
 
-    async def _handshake(self, connection: Connection, deadline: float) -> None:
+    async def _handshake(self, connection: Connection, deadline: float, multiplex: bool = False) -> None:
         dialer = self._dialer
         token = server_token(dialer.secret(), str(self.uri))
         try:
-            await connection.handshake(self.object_id, dialer.handshake(self.uri), deadline, token)
+            await connection.handshake(self.object_id, dialer.handshake(self.uri), deadline, token, multiplex)
         except ssl.SSLError as error:
             # With TLS 1.3, a client learns only at its first read that the server has refused it.
             if "certificate required" in str(error) and not self.is_node:
@@ -269,6 +325,9 @@ class Member:
             raise
 
     def close_idle(self) -> None:
+        """Close the idle connections. A multiplexed one takes no new calls, and closes after those in flight."""
+        if self._multiplexed is not None:
+            self._multiplexed.close()
         if idle := self._pool.servers.get(self.location):
             idle.close([connection for connection in idle[:] if connection.owner is self._ref])
 

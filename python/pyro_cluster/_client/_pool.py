@@ -10,7 +10,7 @@ from .._io._open_files import max_open_files
 from .._io._periodic import Periodic
 from .._io._process import PerProcess
 from .._io._runtime import Runtime, log
-from ._connection import Connection
+from ._connection import JUST_USED, Connection
 
 _IDLE_TIMEOUT = 15.0
 _SWEEP_INTERVAL = 3.0
@@ -19,10 +19,6 @@ _SHARE_OF_FILES = 0.25  # Calls in flight may take half of the files, and the pr
 # and a node serves many objects.
 _OWN_FACTOR = 4
 
-# A connection that carried a reply within these seconds is reused without a check, which saves a system call. A server
-# of this package never closes such a connection, and a check could miss so recent a crash anyway.
-_JUST_USED = 0.0001
-
 
 class Idle(list[Connection]):
     """Idle connections, oldest first. Threads need no lock: a connection belongs to the thread that removes it."""
@@ -30,7 +26,7 @@ class Idle(list[Connection]):
     def take(self, owner: object, now: float, sessionless: bool = False) -> Connection | None:
         """Return the owner's newest connection, so that a surplus expires. Skip those that the server has closed."""
         while connection := self._remove_newest(owner, sessionless):
-            was_just_used = connection.metadata.is_package and now - connection.idle_since < _JUST_USED
+            was_just_used = connection.metadata.is_package and now - connection.idle_since < JUST_USED
             if was_just_used or connection.stream.is_quiet():
                 return connection
             connection.close()
@@ -82,7 +78,7 @@ class Pool:
         except LookupError:
             return None
         is_trusted = newest.owner is owner and newest.ips == ips and now <= newest.trusted_until
-        was_just_used = newest.metadata.is_package and now - newest.idle_since < _JUST_USED
+        was_just_used = newest.metadata.is_package and now - newest.idle_since < JUST_USED
         if is_trusted and (was_just_used or newest.stream.is_quiet()):
             return newest
         idle.append(newest)
@@ -103,6 +99,10 @@ class Pool:
             limit = self._limit * _OWN_FACTOR if is_own else self._limit
             if len(idle) > limit:
                 idle.close(idle[:-limit])
+
+    def keep_multiplexed(self, location: str, connection: Connection) -> None:
+        """Let a multiplexed connection expire and be trimmed like an idle one. No call takes it from the pool."""
+        self.put(f"{location}, multiplexed", connection)
 
     def trim(self, idle_before: float = math.inf) -> None:
         """Close the expendable connections beyond the pool's share of the open files, the longest idle first.
@@ -135,7 +135,7 @@ class Pool:
         for location, idle in self.servers.copy().items():
             if idle:
                 idle.close([each for each in idle[:-1] if each.idle_since < expired])
-                idle.close([each for each in idle[:] if each.owner() is None])
+                idle.close([each for each in idle[:] if each.is_closed or each.owner() is None])
             else:
                 del self.servers[location]
                 idle.close(idle[:])

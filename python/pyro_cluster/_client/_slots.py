@@ -39,9 +39,26 @@ class Slots(Semaphore):
         self._needed_at = 0.0
         self._next_step_at = 0.0
         self._turnover = 0
+        self.grows_at_once = False
+        """Whether a new slot costs neither a handshake nor a file, because the calls share their connections."""
 
     @property
     def permits(self) -> int:
+        return self._permits
+
+    def grow_at_once(self, least: int, limit: Callable[[], int]) -> None:
+        """From now on, add a slot for each call up to the limit. The number of slots then follows the calls."""
+        self.grows_at_once = True
+        self._least, self._limit = least, limit
+        self._permits = max(len(self._holders), least)
+        self._needed_at = time.monotonic()
+
+    def count_recent_calls(self) -> int:
+        """Return the number of slots, after dropping those that have grown at once and are no longer needed."""
+        now = time.monotonic()
+        if self.grows_at_once and now - self._needed_at > _KEEP_EXTRA:
+            self._permits = max(len(self._holders), self._least)
+            self._needed_at = now
         return self._permits
 
     async def admit(self, ticket: object, method: str, deadline: float) -> bool:
@@ -50,6 +67,10 @@ class Slots(Semaphore):
 
     async def wait_in_queue(self, ticket: object, method: str, deadline: float) -> bool:
         """The second step of ``admit``."""
+        if self.grows_at_once:
+            self.resize()
+            if self.holds(ticket):
+                return True
         arrived = time.monotonic()
         has_slot = await self._wait_while_growing(ticket, deadline)
         self._turnover += has_slot
@@ -83,7 +104,9 @@ class Slots(Semaphore):
         if self._limit is None:
             return
         wanted = min(max(self._count_tickets(), self._permits), self._limit())
-        if wanted > self._permits:
+        if wanted > self._permits and self.grows_at_once:
+            self._needed_at = time.monotonic()
+        elif wanted > self._permits:
             wanted = self._permits + self._take_step(wanted - self._permits)
         self._permits = max(wanted, self._least)
         self._grant_free_permits()
@@ -112,5 +135,5 @@ class Slots(Semaphore):
 def _spare_files() -> int:
     now = time.monotonic()
     grown = [reference() for reference in _grown.copy()]
-    taken = sum(slots._extra(now) for slots in grown if slots is not None)
+    taken = sum(slots._extra(now) for slots in grown if slots is not None and not slots.grows_at_once)
     return max(int(max_open_files() * _SHARE_OF_FILES) - taken, 0)

@@ -17,21 +17,27 @@ from Pyro5.protocol import FLAGS_EXCEPTION
 from .._codec import _annotations
 from .._codec._encoding import NotUnpacked
 from .._codec._remote_exceptions import with_remote_traceback
+from .._codec._wire import MAX_MULTIPLEXED_REQUEST
 from .._errors import as_received
 from .._io._runtime import log
 from ._attempt import Attempt, first_ended
 from ._call import DESCRIBE, Call, end_to_end
 from ._connect import from_pool, from_session
-from ._connection import Connection, Metadata
+from ._connection import Connection, Metadata, NotSent
 from ._group import Group
 from ._iterator import AsyncRemoteIterator
 from ._member import TRANSPORT_ERRORS, Member
+from ._multiplexing import prepare_attempt
 from ._outcome import RAISED, RETURNED, Declined, Failed, Outcome, Pushback, classify
 from ._retries import Retries
 from ._route import Route, contract_for, is_offered
 from ._tracer import Ending
 
 _UNKNOWN_MEMBER_TIMEOUT = 5.0  # seconds
+
+
+class _NeedsPlain(Exception):
+    """The request must not go over the lane that the attempt has got."""
 
 
 class SlowPath:
@@ -51,6 +57,8 @@ class SlowPath:
         while True:
             ended = None
             try:
+                if member is not None and self._group.asks_to_multiplex:
+                    member = await prepare_attempt(self._group, call, member)
                 if member is not None and (metadata := await self._send(member)):
                     return metadata if call.method.request == DESCRIBE else None
                 if call.attempts and (ended := await first_ended(call.attempts, call.check_every, waiting_since)):
@@ -65,6 +73,9 @@ class SlowPath:
             except Pushback as pushed_back:
                 assert member is not None
                 call.waits = {**call.waits, member: pushed_back.with_traceback(None)}
+            except _NeedsPlain:
+                call.needs_plain = True
+                continue
             except NotUnpacked as refusal:
                 if not call.may_pack:
                     raise refusal.error from None
@@ -87,7 +98,7 @@ class SlowPath:
         try:
             member.calls.add(call)
             route = None
-            if call.session is None and (connection := member.take(now)):
+            if call.session is None and (connection := member.take(now, plain=call.needs_plain)):
                 if call.attempts and not group.policy.calls_nodes:
                     connection.trusted_until = 0.0  # A hedge pings first, so that its silence counts for max_crashes.
                 needs_check = member.ejected or now > connection.trusted_until
@@ -105,6 +116,8 @@ class SlowPath:
                 return connection.metadata
 
             request, limit = self._request(member, connection, route, now)
+            if connection.is_lane and (route.oneway or len(request) > MAX_MULTIPLEXED_REQUEST):
+                raise _NeedsPlain
             group.returns_stream.setdefault(call.name, False)
             is_sent = True
             if route.oneway:
@@ -237,6 +250,8 @@ class SlowPath:
         call.attempts.remove(attempt)
         if attempt.error is not None:
             connection.close()
+            if isinstance(attempt.error, NotSent):
+                raise Failed(attempt.error)
             group.slots.observe_failure(call.name, time.monotonic() - attempt.sent)
             raise Failed(attempt.error, may_have_run=True, repeatable=attempt.repeatable)
 

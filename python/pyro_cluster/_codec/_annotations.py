@@ -11,12 +11,13 @@ BLOB = "BLBI"  # the arguments stay serialized, and this names the object and th
 # In the handshake.
 ABILITIES = "PCAB"  # the client belongs to this project, and so understands the annotations below
 TAKES_DRAIN_NOTICES = 8  # a flag in the first byte of ABILITIES: the client skips messages with DRAINING
+MULTIPLEXED = 16  # another flag there: the connection carries many calls at once; only a Python server accepts it
 SERVER_TOKEN = "PCTK"  # identifies the client to a server that enforces the ACL
 CONTRACTS = "PCCT"  # the contracts and the time limits of the object's methods
 FORWARDED = "PCFW"  # the server forwards the calls to another one
 MAX_BYTES = "PCMX"  # the largest request that the server takes
 NO_SESSION = "PCNS"  # the object has no instance per connection, so callers may share one connection
-CANCEL = "PCCN"  # an offer: the server cancels calls that nobody waits for
+CANCEL = "PCCN"  # an offer: the server cancels calls that nobody waits for; in a one-way PING, a hang-up
 ERROR_CODE = "PCER"  # why the server has refused the handshake
 
 # About a call and its outcome.

@@ -12,6 +12,7 @@ from Pyro5.errors import MessageTooLargeError, ProtocolError
 from Pyro5.protocol import FLAGS_COMPRESSED, FLAGS_CORR_ID, PROTOCOL_VERSION, ReceivingMessage
 
 _HEADER = struct.Struct("!6sBBHHII16sxxH")
+_FRAME = struct.Struct("!6sBxHHII18xH")
 _ANNOTATION = struct.Struct("!4sI")
 MIN_COMPRESSED = 101
 _LARGE = 128 << 10
@@ -20,6 +21,8 @@ PREFIX = b"PYRO" + PROTOCOL_VERSION.to_bytes(2, "big")
 MAGIC = 0x4DC5
 HEADER_SIZE = _HEADER.size
 MAX_HANDSHAKE_BYTES = 64 << 10  # the default limit of a Python server
+MAX_MULTIPLEXED_REQUEST = 64 << 10  # bytes, with the header; a larger request would hold up those behind it
+SERVER_SEQUENCE = 0xFFFF  # the sequence number of the messages that a server sends unasked
 
 
 def encode_annotations(annotations: Mapping[str, bytes]) -> bytes:
@@ -57,6 +60,14 @@ def encode(
     return (
         _HEADER.pack(PREFIX, kind, serializer_id, flags, seq, size, annotated, correlation_id, MAGIC) + chunks + payload
     )
+
+
+def read_frame(received: bytes, at: int) -> tuple[int, int, int, int]:
+    """Return the kind, flags, sequence number and whole size of the message at an offset. Raises ProtocolError."""
+    prefix, kind, flags, sequence, size, annotated, magic = _FRAME.unpack_from(received, at)
+    if prefix != PREFIX or magic != MAGIC:
+        raise ProtocolError("invalid message or protocol version")
+    return kind, flags, sequence, HEADER_SIZE + annotated + size
 
 
 class Message(ReceivingMessage):  # type: ignore[misc]

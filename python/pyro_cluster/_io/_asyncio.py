@@ -200,6 +200,17 @@ class _Stream(asyncio.BufferedProtocol):
         self._waiter: asyncio.Future[bool] | None = None
         self._error: Exception | None = None
         self._poll: Callable[[float | None], object]
+        self._on_data: Callable[[bytes], None] | None = None
+        self._on_end: Callable[[Exception | None], None] | None = None
+
+    def push_to(self, on_data: Callable[[bytes], None], on_end: Callable[[Exception | None], None]) -> None:
+        earlier, self._received = self._received, []
+        for data in earlier:
+            on_data(data)
+        if self.transport is None:
+            on_end(self._error)
+        else:
+            self._on_data, self._on_end = on_data, on_end
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self.transport = cast(asyncio.Transport, transport)
@@ -214,13 +225,20 @@ class _Stream(asyncio.BufferedProtocol):
         self.transport, self._error = None, exc
         self._runtime._streams.discard(self)
         self._wake()
+        if on_end := self._on_end:
+            self._on_data = self._on_end = None
+            on_end(exc)
 
     def get_buffer(self, sizehint: int) -> memoryview:
         return self._buffer
 
     def buffer_updated(self, nbytes: int) -> None:
-        self._received.append(self._buffer[:nbytes].tobytes())
-        self._wake()
+        data = self._buffer[:nbytes].tobytes()
+        if self._on_data is None:
+            self._received.append(data)
+            self._wake()
+        else:
+            self._on_data(data)
 
     def pause_writing(self) -> None:
         self._writable = False

@@ -46,7 +46,7 @@ class Stream(Protocol):
         """Send as much as needs no waiting, and report whether that was all. ``send`` without data sends the rest."""
 
     def send_nowait(self, data: bytes) -> None:
-        """Send a few bytes without waiting."""
+        """Send a few bytes without waiting. The asyncio runtime takes any number, and buffers them."""
 
     async def receive(self, deadline: float) -> bytes:
         """Return at least one byte. The stream stays usable after a timeout."""
@@ -59,6 +59,13 @@ class Stream(Protocol):
 
     def close(self) -> None:
         """Close the stream, and wake a caller that waits for it."""
+
+
+class PushingStream(Stream, Protocol):
+    """A stream of the asyncio runtime, which can hand over its bytes as they arrive."""
+
+    def push_to(self, on_data: Callable[[bytes], None], on_end: Callable[[Exception | None], None]) -> None:
+        """Call these functions from now on, in place of answering ``receive``. None is a clean end."""
 
 
 class Event(Protocol):
@@ -176,10 +183,11 @@ def is_shortage(error: BaseException) -> bool:
     return isinstance(error, OSError) and error.errno in _SHORTAGES
 
 
-def poller(fd: int) -> Callable[[float | None], object]:
-    """Return a function that waits some milliseconds for a socket, and returns a true value if it is readable."""
+def poller(fd: int, for_writing: bool = False) -> Callable[[float | None], object]:
+    """Return a function that waits some milliseconds for a socket, and returns a true value if it is ready."""
     if sys.platform == "win32" or not hasattr(select, "poll"):  # eventlet removes poll()
-        return lambda ms: select.select([fd], [], [], ms and ms / 1000)[0]
+        readable, writable = ([], [fd]) if for_writing else ([fd], [])
+        return lambda ms: any(select.select(readable, writable, [], ms and ms / 1000))
     poll = select.poll()
-    poll.register(fd, select.POLLIN)
+    poll.register(fd, select.POLLOUT if for_writing else select.POLLIN)
     return poll.poll

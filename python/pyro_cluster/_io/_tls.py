@@ -7,8 +7,10 @@ greenlets if its context predates gevent's patching.
 from __future__ import annotations
 
 import ssl
+from collections.abc import Callable
+from typing import cast
 
-from ._runtime import Stream
+from ._runtime import PushingStream, Stream
 
 _RECORD_SIZE = 16384
 _WRITE_SIZE = 16 * _RECORD_SIZE
@@ -57,22 +59,44 @@ class TLSStream:
             await self._stream.send(self._encrypt_next(), deadline)
 
     def send_nowait(self, data: bytes) -> None:
-        self._tls.write(data)
+        written = self._tls.write(data)
+        while written < len(data):
+            written += self._tls.write(memoryview(data)[written:])
         self._stream.send_nowait(self._outgoing.read())
 
     async def receive(self, deadline: float) -> bytes:
         while True:
             if not self._incoming.pending:
                 self._incoming.write(await self._stream.receive(deadline))
+            if data := self._read_record():
+                return data
+
+    def push_to(self, on_data: Callable[[bytes], None], on_end: Callable[[Exception | None], None]) -> None:
+        """Implements :class:`PushingStream`, if the underlying stream does."""
+
+        def decrypt(encrypted: bytes) -> None:
+            self._incoming.write(encrypted)
             try:
-                data = self._tls.read(_RECORD_SIZE)  # a whole record, so none stays buffered in OpenSSL
-            except ssl.SSLWantReadError:
-                if self._outgoing.pending:  # the server renegotiates
-                    self._stream.send_nowait(self._outgoing.read())
-                continue
-            if not data:
-                raise ConnectionResetError("the connection was closed")
-            return data
+                while self._incoming.pending:
+                    if data := self._read_record():
+                        on_data(data)
+            except OSError as error:
+                on_end(error)
+
+        decrypt(b"")
+        cast(PushingStream, self._stream).push_to(decrypt, on_end)
+
+    def _read_record(self) -> bytes:
+        """Return the next whole record, so that none stays buffered in OpenSSL, or nothing if it has not arrived."""
+        try:
+            data = self._tls.read(_RECORD_SIZE)
+        except ssl.SSLWantReadError:
+            if self._outgoing.pending:  # the server renegotiates
+                self._stream.send_nowait(self._outgoing.read())
+            return b""
+        if not data:
+            raise ConnectionResetError("the connection was closed")
+        return data
 
     def is_quiet(self) -> bool:
         return not self._incoming.pending and self._stream.is_quiet()

@@ -11,6 +11,9 @@ from .._io._runtime import time_left
 class Caller(Protocol):
     """The client of a call. Only the thread of its connection may use it."""
 
+    is_lane: bool
+    """Whether the call shares its connection, and must therefore call ``Lane.make_way`` before its method runs."""
+
     def is_lost(self) -> bool:
         """Report whether the client is known to have hung up."""
 
@@ -23,6 +26,8 @@ class Caller(Protocol):
 
 class _OnewayCaller:
     """The caller of a one-way call. It waits for no reply, so its hang-up does not abandon the call."""
+
+    is_lane = False
 
     def is_lost(self) -> bool:
         return False

@@ -14,7 +14,7 @@ from Pyro5 import config, errors, protocol, socketutil
 from Pyro5.callcontext import current_context
 
 from .._codec import _annotations
-from .._codec._wire import HEADER_SIZE, PREFIX, Message, encode, encode_annotations
+from .._codec._wire import HEADER_SIZE, PREFIX, SERVER_SEQUENCE, Message, encode, encode_annotations
 from .._io._runtime import poller
 from ._caller import wait_until
 from ._context import Identity
@@ -25,11 +25,14 @@ _CHUNK = 1 << 20
 _MAX_READ_AHEAD = 1 << 20
 # Seconds that a wait lasts before its socket is watched, so that a short call does not pay for the watcher.
 _UNWATCHED = 0.05
-_NOTICE_SEQUENCE = 0xFFFF
 
 
 class Connection(socketutil.SocketConnection):  # type: ignore[misc]
     """A client's connection. Methods see it as ``current_context.client``."""
+
+    is_lane = False
+    is_multiplexed = False  # whether the handshake has agreed on that
+    latest_iterator = ""  # the id of the one that it has opened or read last
 
     def __init__(self, sock: socket.socket, peer: Any) -> None:
         super().__init__(sock)
@@ -43,13 +46,14 @@ class Connection(socketutil.SocketConnection):  # type: ignore[misc]
         self.idle_since: float | None = time.monotonic()  # None during a request
         self.drain_pauses = 0.0  # total idle seconds between one-way calls since the drain began
         self.owes_reply = False  # True from the reading of a request until send_reply
-        self._drain_notice = b""  # empty unless the client has asked for notices
+        self.drain_notice = b""  # empty unless the client has asked for notices
         self._unsent_notice = b""  # the rest of a notice, which must precede any other message
         # While a reply is owed, the thread of a drain uses the socket too, and TLS allows only one user at a time.
         # Nobody blocks while holding this lock.
         self._sharing = threading.Lock()
         self._is_shared = False  # whether a drain has come to this connection
-        subject = (self.getpeercert() or {}).get("subject", ())
+        self.certificate: dict[str, Any] | None = self.getpeercert()
+        subject = (self.certificate or {}).get("subject", ())
         self.identity = Identity(dict(pair for part in subject for pair in part).get("commonName"))
 
     def read_header(self, *types: int) -> Message:
@@ -111,21 +115,21 @@ class Connection(socketutil.SocketConnection):  # type: ignore[misc]
 
     def allow_drain_notices(self, serializer_id: int) -> None:
         chunks = encode_annotations({_annotations.DRAINING: b""})
-        self._drain_notice = encode(protocol.MSG_RESULT, 0, _NOTICE_SEQUENCE, serializer_id, b"", chunks)
+        self.drain_notice = encode(protocol.MSG_RESULT, 0, SERVER_SEQUENCE, serializer_id, b"", chunks)
 
     def end_drain_notices(self) -> None:
         """Call this before the socket is closed, since another one may then get its descriptor."""
         with self._sharing:
-            self._drain_notice = b""
+            self.drain_notice = b""
 
     def send_drain_notice(self) -> None:
         """Tell a client that waits for a reply that this server drains. Any thread may call this, and it never blocks."""
         self._is_shared = True
         with self._sharing:
-            if not (self.owes_reply and self._drain_notice):
+            if not (self.owes_reply and self.drain_notice):
                 return
             # After a write that would have blocked, TLS requires the next one to have the same bytes.
-            self._unsent_notice = self._unsent_notice or self._drain_notice
+            self._unsent_notice = self._unsent_notice or self.drain_notice
             with contextlib.suppress(OSError, ValueError), self._without_blocking():
                 sent = self.sock.send(self._unsent_notice)
                 self._unsent_notice = self._unsent_notice[sent:]

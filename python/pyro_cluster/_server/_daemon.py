@@ -29,6 +29,8 @@ from ._dispatch import Dispatcher
 from ._failures import refusal, serializer_of
 from ._fast_path import FastPath, is_possible
 from ._guard import GREETING
+from ._multiplexer import Host, Multiplexer
+from ._on_loop import OnLoop
 from ._reactor import REACTOR
 from ._stats import NOT_EXECUTED, STATS, UNKNOWN
 
@@ -52,6 +54,7 @@ class Daemon:
     """Serves each connection in a thread of its own, from ``start`` until ``close``.
 
     A connection to which ``validate`` gives credentials is exempt from both limits, and never closed as idle.
+    With ``on_loop``, a client may ask for a multiplexed connection.
     """
 
     def __init__(
@@ -67,6 +70,7 @@ class Daemon:
         max_connections: int = MAX_CONNECTIONS,
         max_request_bytes: int | None = None,
         max_handshake_bytes: int = MAX_HANDSHAKE_BYTES,
+        on_loop: OnLoop | None = None,
     ) -> None:
         # On Windows, SO_REUSEADDR would let two servers share the port, and a restart does not need it.
         reuses = config.SOCK_REUSE and sys.platform != "win32"
@@ -81,13 +85,26 @@ class Daemon:
         self._contracts = contracts
         self._tls = tls
         self._validate = validate
-        self._connections: set[Connection] = set()
+        self._connections: set[Connection | Multiplexer] = set()
+        self._lanes: set[Connection] = set()  # the calls of multiplexed connections that count as connections
+        self._host = None if on_loop is None else self._new_host(on_loop)
         self._draining_since = 0.0
         self._next_notice = math.inf  # when the next drain notices are due
         self._highest_fd = 0
         self._backlog = Backlog()
         self._accept_fails = False
         reset_after_fork(self)
+
+    def _new_host(self, on_loop: OnLoop) -> Host:
+        return Host(
+            dispatcher=self._dispatcher,
+            on_loop=on_loop,
+            answer=self._answer,
+            refuse=self._refuse,
+            release_iterators=self._release_iterators,
+            admit=self._admit_lane,
+            dismiss=self._lanes.discard,
+        )
 
     def after_fork(self) -> None:
         """Close the child's copies of the sockets, or clients would not notice the death of the parent."""
@@ -226,10 +243,22 @@ class Daemon:
 
     def _admit(self, connection: Connection) -> bool:
         with self._admitting:
-            if len(self._connections) >= self._max_connections and not self._close_idlest():
+            if self._count_free_connections() <= 0 and not self._close_idlest():
                 return False
-            self._connections.add(connection)
+            (self._lanes if connection.is_lane else self._connections).add(connection)
             return True
+
+    def _admit_lane(self, lane: Connection) -> Exception | None:
+        return None if self._admit(lane) else self._refusal_when_full()
+
+    def _count_free_connections(self) -> int:
+        return self._max_connections - len(self._connections) - len(self._lanes)
+
+    def _refusal_when_full(self) -> Exception:
+        """Count a refusal, and return its error. The message begins like that of a full Pyro5 daemon."""
+        STATS.count_connection("refused")
+        error: Exception = errors.DaemonError(f"no free workers: all {self._max_connections} connections are in use")
+        return error
 
     def _serve(self, sock: socket.socket, peer: object) -> None:
         end, plain = "failed", False
@@ -286,9 +315,8 @@ class Daemon:
             hello = _values.loads_from_stranger(serializer, request.data)
             connection.credentials = self._validate(hello["handshake"])
             if not admitted:
-                if connection.credentials is None:  # the message begins like that of a full Pyro5 daemon
-                    STATS.count_connection("refused")
-                    raise errors.DaemonError(f"no free workers: all {self._max_connections} connections are in use")
+                if connection.credentials is None:
+                    raise self._refusal_when_full()
                 self._connections.add(connection)
             meta = self._dispatcher.metadata(hello["object"])
             if guard := self._dispatcher.guard:
@@ -308,8 +336,11 @@ class Daemon:
             connection.packs = "packed" in hello["handshake"]  # the leader, in primary mode
         connection.is_ours = _annotations.ABILITIES in request.annotations
         if connection.is_ours:
-            abilities = request.annotations[_annotations.ABILITIES]
-            if abilities and abilities[0] & _annotations.TAKES_DRAIN_NOTICES:
+            abilities = (request.annotations[_annotations.ABILITIES] or b"\0")[0]
+            if abilities & _annotations.MULTIPLEXED and self._host is not None:
+                annotations[_annotations.ABILITIES] = bytes([_annotations.MULTIPLEXED])
+                connection.is_multiplexed = True
+            if abilities & _annotations.TAKES_DRAIN_NOTICES or connection.is_multiplexed:
                 connection.allow_drain_notices(request.serializer_id)
             annotations[_annotations.CALL_ID] = b""
             if self._deadlines:
@@ -325,9 +356,23 @@ class Daemon:
         fast_path = None
         if is_possible(self._dispatcher, connection, self._max_request_bytes):
             fast_path = FastPath(self._dispatcher, connection)
+        if connection.is_multiplexed:
+            self._multiplex(connection, fast_path)
+            return
         while self._answer(connection):
             if fast_path:
                 fast_path.answer_while_eligible()
+
+    def _multiplex(self, connection: Connection, fast_path: FastPath | None) -> None:
+        assert self._host is not None
+        multiplexer = Multiplexer(connection, self._host, fast_path)
+        with self._admitting:
+            self._connections.add(multiplexer)
+            self._connections.discard(connection)
+        try:
+            multiplexer.serve()
+        finally:
+            self._connections.discard(multiplexer)
 
     def _answer(self, connection: Connection) -> bool:
         """Serve the next request, and report whether the connection stays open."""
@@ -378,7 +423,7 @@ class Daemon:
     def _confirms_health(self, objects: bytes) -> bool:
         """Report whether a health check may keep its connection, since a new one would tell it nothing more."""
         is_accepting = not self._activity.is_draining and not self._accept_fails
-        has_room = self._max_connections - len(self._connections) >= _HEALTH_CHECK_ROOM
+        has_room = self._count_free_connections() >= _HEALTH_CHECK_ROOM
         has_objects = all(map(self._dispatcher.serves, objects.decode(errors="replace").splitlines()))
         return is_accepting and has_room and has_objects
 

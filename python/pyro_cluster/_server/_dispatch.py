@@ -10,7 +10,7 @@ import math
 import threading
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from typing import Any
+from typing import Any, cast
 
 from Pyro5 import config, core, errors, protocol
 from Pyro5.callcontext import current_context
@@ -46,6 +46,7 @@ from ._failures import (
 )
 from ._guard import Guard
 from ._iterators import Iterators
+from ._lane import Lane
 from ._request import enter, part_of
 from ._runner import frozen
 from ._stats import EXCEPTION, NOT_EXECUTED, OK, SLOW, STATS, Totals
@@ -55,6 +56,14 @@ log = logging.getLogger("pyro_cluster.serve")
 MAX_ONEWAY = 1000
 _REFUSED = "refused the call: "  # By this, the nodes tell a refusal from an application's own class named Unavailable.
 _LOG_INTERVAL = 10.0  # seconds between two tracebacks of one method and class of exception
+
+
+class MovedToLoop(BaseException):
+    """Ends the work of a thread for a call that goes on on the event loop. The multiplexer catches it."""
+
+    def __init__(self, call: CallInfo, member: str, operation: Operation) -> None:
+        self.call, self.member, self.operation = call, member, operation
+        self.context = contextvars.copy_context()
 
 
 class Activity:
@@ -120,6 +129,8 @@ class Dispatcher:
         }
         self.capacity = capacity or Capacity(None)
         self.limits_concurrency = replicated or self.capacity.limit is not None
+        self.surrounds_methods = self.limits_concurrency or bool(interceptors) or cancel_abandoned
+        """Whether code that may block runs around each method, so that even an async one needs a thread."""
         self._interceptors = interceptors
         self._oneway = threading.Semaphore(max_oneway)
         self._log_lock = threading.Lock()
@@ -292,7 +303,10 @@ class Dispatcher:
         is_atomic: bool = False,
     ) -> Any:
         """Run a call that the ACL allows. Its worker is freed only when the next call cannot change its outcome."""
+        runs_on_loop = caller.is_lane and cast(Lane, caller).make_way(member)
         self.capacity.acquire(call, caller, mid_batch)
+        if runs_on_loop:
+            raise MovedToLoop(call, member, operation)
         try:
             if is_atomic and self._run_atomic:
                 surround = functools.partial(self._surround, member, args, kwargs, call._encoder)
@@ -305,18 +319,22 @@ class Dispatcher:
                 copy_response_annotations()
             return result if type(result) in IMMUTABLE else frozen(result)
         except Exception as error:
-            # A replica commits what a failed call has changed, so it cannot say that the call had no effect.
-            if isinstance(error, Unavailable) and not self._is_replicated:
-                if call._encoder is not None:
-                    call._encoder.drop_exception()
-                self._log(member, error, _REFUSED)
-                raise MemberUnavailable(error) from error
-            if call._encoder is not None:
-                call._encoder.keep_exception(error)
-            self._log(member, error)
+            self.note_exception(call, member, error)
             raise
         finally:
             self.capacity.release(call)
+
+    def note_exception(self, call: CallInfo, member: str, error: Exception) -> None:
+        """Encode and log the exception of a method, which is being handled. Raise a refusal in place of Unavailable."""
+        # A replica commits what a failed call has changed, so it cannot say that the call had no effect.
+        if isinstance(error, Unavailable) and not self._is_replicated:
+            if call._encoder is not None:
+                call._encoder.drop_exception()
+            self._log(member, error, _REFUSED)
+            raise MemberUnavailable(error) from error
+        if call._encoder is not None:
+            call._encoder.keep_exception(error)
+        self._log(member, error)
 
     def _watch_caller(self, call: CallInfo, caller: Caller) -> None:
         """Have the call stopped once nobody waits for it, unless it must run to its end."""

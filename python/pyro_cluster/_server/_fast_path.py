@@ -24,6 +24,7 @@ from .._io._ids import as_uuid, fresh_uuid
 from ._connection import FIRST_READ, Connection
 from ._context import CURRENT
 from ._dispatch import Dispatcher
+from ._encoder import Encoder
 from ._request import begin
 from ._stats import OK, SLOW, STATS
 
@@ -36,15 +37,15 @@ def is_possible(dispatcher: Dispatcher, connection: Connection, max_request_byte
 
 
 class FastPath:
-    """Answers the fast-path requests of one connection, in its thread."""
+    """Answers the fast-path requests of one connection."""
 
     def __init__(self, dispatcher: Dispatcher, connection: Connection) -> None:
         self._dispatcher = dispatcher
         self._connection = connection
         self._is_leader = connection.credentials is not None
         self._read = _fast_messages.read_relayed_request if self._is_leader else _fast_messages.read_request
-        codec = ServerCodec.for_packed_call(serializers_by_id[SERPENT], dispatcher.is_typed)
-        self._encoder = dispatcher.encoder(codec, connection)
+        self._codec = ServerCodec.for_packed_call(serializers_by_id[SERPENT], dispatcher.is_typed)
+        self._encoder = dispatcher.encoder(self._codec, connection)
         self._served_context = contextvars.Context()
         self._served_context.run(BLOCKS_OTHER_CALLS.set, dispatcher.limits_concurrency)
 
@@ -63,13 +64,28 @@ class FastPath:
             if self._is_leader:  # It sends a batch of requests at once.
                 received, following = _fast_messages.split_first(received)
             connection.unread = following
-            if not self._answer(received, own_id, own_uuid, context):
+            if not self._answer(connection, self._encoder, received, own_id, own_uuid, context):
                 connection.unread = received + following
                 return
 
-    def _answer(self, received: bytes, own_id: bytes, correlation_id: uuid.UUID, context: contextvars.Context) -> bool:
+    def answer_on(self, lane: Connection) -> bool:
+        """Answer the request of a lane if it is eligible, and report whether it was. Threads may do this at once."""
+        if len(lane.unread) > FIRST_READ:
+            return False
+        encoder = self._dispatcher.encoder(self._codec, lane)
+        return self._answer(lane, encoder, lane.unread, *fresh_uuid(), self._served_context.copy())
+
+    def _answer(
+        self,
+        connection: Connection,
+        encoder: Encoder,
+        received: bytes,
+        own_id: bytes,
+        correlation_id: uuid.UUID,
+        context: contextvars.Context,
+    ) -> bool:
         """Answer the bytes if they are a fast-path request, and report whether they were."""
-        dispatcher, connection = self._dispatcher, self._connection
+        dispatcher = self._dispatcher
         request = self._read(received, dispatcher.is_typed)
         if request is None or dispatcher.activity.is_draining:
             return False
@@ -87,7 +103,7 @@ class FastPath:
         if dispatcher.guard and not dispatcher.guard.allows(call._identity, member):
             return False
 
-        call._member, call._permitted, call._encoder = member, True, self._encoder
+        call._member, call._permitted, call._encoder = member, True, encoder
         is_atomic = False
         if self._is_leader:
             call._reads = member in dispatcher.reads
@@ -108,10 +124,10 @@ class FastPath:
                 reply = None if has_changed_context else _fast_messages.write_reply(sequence, correlation, result)
                 if reply is None:
                     reply = context.run(
-                        dispatcher.reply, connection, Message(received), context, self._encoder, member, result
+                        dispatcher.reply, connection, Message(received), context, encoder, member, result
                     )
             except Exception as error:  # noqa: BLE001 - the caller gets it
-                outcome, reply = context.run(dispatcher.reply_to_error, Message(received), self._encoder, call, error)
+                outcome, reply = context.run(dispatcher.reply_to_error, Message(received), encoder, call, error)
 
             ended = time.monotonic()
             seconds = ended - call._began

@@ -47,6 +47,7 @@ class Iterators:
         key, lifetime = str(uuid.uuid4()), config.ITER_STREAM_LIFETIME
         expires = time.monotonic() + lifetime if lifetime > 0 else math.inf
         self._open[key] = _Open(items, context, AnsweredCall(context[CURRENT]), reader, expires)
+        reader.latest_iterator = key
         REACTOR.call_later(_EXPIRY_INTERVAL, self._expire)
         return key
 
@@ -57,6 +58,7 @@ class Iterators:
         if self._guard and step.caller != call.caller:
             raise PermissionError("the iterator belongs to another caller")
         entry.reader, entry.lingers_until = current_context.client, math.inf
+        current_context.client.latest_iterator = streamId
         call._deadline, call._encoder = step._deadline, step._encoder
         try:
             if self._guard:
@@ -85,6 +87,11 @@ class Iterators:
         for key, entry in self._open.copy().items():
             if entry.reader is reader:
                 self.close(key)
+
+    def is_read_by(self, reader: Connection) -> bool:
+        """Report whether the latest iterator of a connection is still open."""
+        entry = self._open.get(reader.latest_iterator)
+        return entry is not None and entry.reader is reader
 
     def readers(self) -> set[Connection]:
         return {reader for entry in self._open.copy().values() if (reader := entry.reader)}

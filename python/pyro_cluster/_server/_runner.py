@@ -4,15 +4,17 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import contextvars
+import functools
 import inspect
 import logging
 import math
 import queue
 import threading
 import time
-from collections.abc import AsyncIterator, Awaitable, Iterator
+from collections.abc import AsyncIterator, Awaitable, Iterator, Sequence
 from concurrent.futures import Future
-from typing import Any
+from typing import Any, Protocol
 
 from Pyro5.callcontext import current_context
 
@@ -33,6 +35,19 @@ _CLEANUP_WAIT = 5.0
 
 class ReaderGone(Exception):
     """The reader of an iterator has hung up. This does not count as an error of the method."""
+
+
+class ThreadlessCall(Protocol):
+    """A call of an async method for which no thread waits."""
+
+    context: contextvars.Context
+    pyro_values: dict[str, Any]
+
+    def begin(self) -> Any: ...
+
+    def end(self, outcome: object) -> None: ...
+
+    def end_cancelled(self) -> None: ...
 
 
 class _Steps:
@@ -94,6 +109,7 @@ class Runner:
         self._own: _OwnLoop | None = None
         self._borrowed: asyncio.AbstractEventLoop | None = None
         self._pending: set[Future[Any]] = set()
+        self._tasks: set[asyncio.Task[Any]] = set()  # those of threadless calls
         self._is_closed = False
 
     def reopen(self) -> None:
@@ -122,6 +138,37 @@ class Runner:
         elif self._borrowed is not None and not self._borrowed.is_closed():
             for future in self._pending.copy():
                 future.cancel()
+            with contextlib.suppress(RuntimeError):  # the loop has been closed meanwhile
+                self._borrowed.call_soon_threadsafe(self._cancel_tasks)
+
+    def _cancel_tasks(self) -> None:
+        for task in self._tasks.copy():
+            task.cancel()
+
+    def start_all(self, calls: Sequence[ThreadlessCall]) -> None:
+        """Run calls on the loop, and end each with its result or a Raised. All of them cost one wake-up of the loop."""
+        try:
+            with self._lock:
+                loop = self._loop()
+                loop.call_soon_threadsafe(self._create_tasks, loop, calls, context=contextvars.Context())
+        except (OSError, RuntimeError) as error:  # If the process is out of files or threads, later calls try again.
+            for call in calls:
+                call.end(Raised(type(error)(*error.args)))
+
+    def _create_tasks(self, loop: asyncio.AbstractEventLoop, calls: Sequence[ThreadlessCall]) -> None:
+        for call in calls:
+            task = call.context.run(loop.create_task, _run_threadless(call))
+            self._tasks.add(task)
+            task.add_done_callback(functools.partial(self._end_threadless, call))
+
+    def _end_threadless(self, call: ThreadlessCall, task: asyncio.Task[Any]) -> None:
+        self._tasks.discard(task)
+        if task.cancelled():
+            call.end_cancelled()
+            return
+        result = task.result()
+        is_stream = type(result) not in _DATA and isinstance(result, AsyncIterator)
+        call.end(self._iterate(result) if is_stream else result)
 
     def _wait(self, awaitable: Awaitable[Any]) -> Any:
         values = current_context.to_global()
@@ -202,6 +249,14 @@ def _hand_over(result: object, own_annotations: dict[str, bytes] | None = None) 
     """Prepare a result to leave the event loop. Nothing may be awaited between its ``return`` or ``yield`` and this."""
     copy_response_annotations(own_annotations)
     return frozen(result)
+
+
+async def _run_threadless(call: ThreadlessCall) -> Any:
+    async def method() -> Any:
+        result = call.begin()
+        return await result if inspect.isawaitable(result) else result
+
+    return await with_pyro_context(_outcome(method()), call.pyro_values)
 
 
 async def _outcome(awaitable: Awaitable[Any]) -> Any:

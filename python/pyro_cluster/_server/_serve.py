@@ -35,6 +35,7 @@ from ._dispatch import MAX_ONEWAY, Dispatcher
 from ._expose import Interface, Operation
 from ._guard import Guard
 from ._memory import MemoryWatch
+from ._on_loop import OnLoop
 from ._options import Options, options_among
 from ._redefinition import warn_of_redefinition
 from ._registration import GroupMember, Membership, ReplicaMember, Role, new_contract_by_variable
@@ -349,6 +350,7 @@ class Server:
                 contracts=announce(type(self._object)),
                 tls=choose_tls(self.name, options.tls, config, options.is_client_cert_optional),
                 validate=self._replica.admit if self._replica else lambda _: None,
+                on_loop=self._on_loop(dispatcher),
             )
             stack.callback(daemon.close)
             object_id = str.__str__(self.name)  # A member of a (str, Enum) would be formatted by its name.
@@ -412,6 +414,12 @@ class Server:
             cancel_abandoned=self._options.cancel_abandoned,
             replicated=replica is not None,
         )
+
+    def _on_loop(self, dispatcher: Dispatcher) -> OnLoop | None:
+        """Return what a server needs for multiplexed connections. A replica has only the leader to serve."""
+        if self._replica is not None:
+            return None
+        return OnLoop(dispatcher, self._runner, self._as_own_method(lambda operation: operation(self._object)))
 
     def _as_own_method(self, run: Callable[..., Any]) -> Callable[..., Any]:
         """Wrap ``run`` so that ``close`` can tell when a served method, coroutine or iterator calls it."""

@@ -5,6 +5,7 @@ A client sends its ``tag``, if it has one, as an annotation and as the correlati
 
 import asyncio
 import contextlib
+import functools
 import http.client
 import json
 import uuid
@@ -79,11 +80,13 @@ class Stock(_BlockingClient):
 
 
 class Asyncio(Client):
+    multiplex = False
+
     def open(self, deployment, loop):
         self._loop = loop
 
         async def connect():
-            cluster = await deployment.connect(pc.aio.connect, self.user)
+            cluster = await deployment.connect(functools.partial(pc.aio.connect, multiplex=self.multiplex), self.user)
             self.callback(self._await, cluster.close)
             self._proxy = cluster.proxy(self.mode.name, class_for(self.mode))
 
@@ -122,6 +125,10 @@ class Asyncio(Client):
             await asyncio.wait([task])
 
         self._await(cancel)
+
+
+class Multiplexing(Asyncio):
+    multiplex = True
 
 
 class Gateway(Client):
@@ -171,5 +178,5 @@ def _decode(text):
     return value
 
 
-CLIENTS = Threads, Asyncio, Stock, Gateway
-OF_THE_PACKAGE = Threads, Asyncio
+CLIENTS = Threads, Asyncio, Multiplexing, Stock, Gateway
+OF_THE_PACKAGE = Threads, Asyncio, Multiplexing

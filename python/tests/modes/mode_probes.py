@@ -9,7 +9,7 @@ from decimal import Decimal
 from typing import NamedTuple
 
 import pytest
-from mode_clients import CLIENTS, OF_THE_PACKAGE, Asyncio, Gateway, Stock
+from mode_clients import CLIENTS, OF_THE_PACKAGE, Asyncio, Gateway, Multiplexing, Stock
 from mode_objects import NOTES, PERMISSIONS, Card, Item
 
 # This is less than the 30 seconds for which a server keeps the generator of a stock client that has hung up.
@@ -135,7 +135,7 @@ def cleanup_of_a_closed_generator(client, key):
     assert note(key) == first
 
 
-@probe([Asyncio], when=has_streams)
+@probe([Asyncio, Multiplexing], when=has_streams)
 def cleanup_of_a_cancelled_generator(client, key):
     client.cancel_stream(lambda: note(key), "items", key, waits=True)
     PERMISSIONS[key].put("go on")

@@ -56,6 +56,6 @@ def test_the_modules_of_the_client_form_no_circle():
 def test_connections_pools_and_members_know_nothing_of_calls():
     imports, lowest = (
         imports_within_the_client(),
-        {"_connection", "_evidence", "_pool", "_member", "_outlier", "_backoff"},
+        {"_connection", "_lanes", "_evidence", "_pool", "_member", "_outlier", "_backoff"},
     )
     assert set().union(*(imports[module] for module in lowest)) <= lowest

@@ -1,0 +1,96 @@
+"""The step before each attempt of a client with ``multiplex=True``: gets a lane ready, or a slot for a plain connection."""
+
+from __future__ import annotations
+
+import contextlib
+import copy
+import time
+
+from .._errors import Closed
+from .._io._runtime import is_deadline
+from ._call import Call
+from ._connect import connect_deadline, dial
+from ._group import Group
+from ._member import TRANSPORT_ERRORS, Member, SharedDial
+from ._outcome import Failed
+
+
+async def prepare_attempt(group: Group, call: Call, member: Member) -> Member | None:
+    """Return the member that gets the attempt, or None if the call has waited and must choose again. Raises Failed."""
+    may_get_lane = member.multiplexes is not False and not call.needs_plain
+    if may_get_lane and not member.has_free_lane():
+        has_dialled = await _connect(group, call, member)
+        if not has_dialled and member.multiplexes is not False and not member.has_free_lane():
+            return None
+
+    slots = group.plain_slots
+    if slots is None or call.attempts:  # A hedge shares the slot of the first attempt, and must not wait.
+        return member
+    if member.multiplexes and not call.needs_plain:
+        slots.release(call)
+        return member
+    if slots.holds(call):
+        return member
+
+    slots.release(call)
+    if slots.enqueue(call):
+        return member
+    if alternative := _member_with_free_lane(group, call, member):
+        slots.release(call)
+        return alternative
+    with contextlib.suppress(Closed):  # The choice of the next member reports it, with the outcome so far.
+        await group.wait_for_slot(call, slots)
+    return None  # The member may have failed meanwhile.
+
+
+async def _connect(group: Group, call: Call, member: Member) -> bool:
+    """Connect, or wait for the call that does. Report whether this call has connected."""
+    member.calls.add(call)
+    try:
+        if (shared := member.shared_dial) is None:
+            await _dial_for_all(group, call, member)
+            return True
+        if not await shared.ended.wait(connect_deadline(group, call, member) - time.monotonic()):
+            raise TimeoutError("timed out")
+        if shared.error is not None:
+            raise copy.copy(shared.error)
+        return False
+    except TRANSPORT_ERRORS as error:
+        raise Failed(error) from None
+    except BaseException:
+        group.note_cancellation(call, member)
+        raise
+    finally:
+        member.calls.discard(call)
+
+
+async def _dial_for_all(group: Group, call: Call, member: Member) -> None:
+    shared = member.shared_dial = SharedDial(group.runtime.event())
+    try:
+        connection = await dial(group, call, member, multiplex=True)
+    except TRANSPORT_ERRORS as error:
+        if not is_deadline(error):  # The other calls may have more time.
+            shared.error = copy.copy(error)
+        raise
+    finally:
+        member.shared_dial = None
+        shared.ended.set()
+
+    if call.session is not None and not connection.metadata.sessionless:
+        connection.close()  # A session takes no such connection from the pool, where it would only hold a thread.
+    else:
+        member.release(connection)
+
+
+def _member_with_free_lane(group: Group, call: Call, plain: Member) -> Member | None:
+    """Return a member to which a first attempt can go at once, in place of waiting for a plain connection."""
+    has_session = call.session is not None and call.session.member is not None
+    is_tied = has_session or call.key_hash is not None or not group.policy.spreads_calls
+    if is_tied or call.needs_plain or call.errors or call.waits:
+        return None
+    candidates = [
+        member
+        for member in group.subset.members or group.members
+        if member.multiplexes and member.is_healthy and member.is_as_near_as(plain) and member.has_free_lane()
+    ]
+    return group.policy.pick(candidates, call.name)
