@@ -124,6 +124,9 @@ class Plain:
         finally:
             NOTES[key].put(look())
 
+    def ports(self) -> Iterator[int]:
+        yield current_context.client_sock_addr[1]
+
     def annotate(self, text: str) -> None:
         current_context.response_annotations["BACK"] = text.encode()
 

@@ -142,6 +142,14 @@ def cleanup_of_a_cancelled_generator(client, key):
     check_context(client, note(key), has_deadline=False)
 
 
+@probe(OF_THE_PACKAGE, when=has_streams)
+def connection_of_open_iterators(client, key):
+    first, second = client.stream("ports"), client.stream("ports")
+    is_shared = next(first) == next(second)
+    assert is_shared == isinstance(client, Multiplexing)  # python-reference.md
+    assert list(first) == list(second) == []
+
+
 @probe(when=is_intercepted)
 def interceptor(client, key):
     client.call("intercepted", key, "look")

@@ -1,0 +1,151 @@
+"""How many calls a client with ``multiplex=True`` has in flight, and how many a server takes."""
+
+import asyncio
+import contextlib
+import math
+import threading
+
+import Pyro5.api
+import pyro_cluster as pc
+import pytest
+from multiplexed import Service, Site, on_loop, start, until
+from pyro_cluster._client._slots import Slots
+from pyro_cluster._io._blocking import BlockingRuntime
+from pyro_cluster._io._runtime import run
+from pyro_cluster.testing import LocalCluster
+
+
+@pytest.fixture
+def site(shared_cluster):
+    with Site(shared_cluster.address) as site:
+        yield site
+
+
+async def assert_holds_exactly(count, *services):
+    await until(lambda: sum(len(service.held) for service in services) >= count)
+    await asyncio.sleep(0.3)
+    assert sum(len(service.held) for service in services) == count
+
+
+@pytest.mark.parametrize(
+    ("options", "members", "limit"), [({}, 1, 1024), ({}, 2, 2048), ({"max_connections": 5}, 1, 5)]
+)
+@on_loop
+async def test_the_limit_of_calls_in_flight(site, options, members, limit):
+    services = [site.serve() for _ in range(members)]
+    proxy = site.connect(**options).proxy(site.name)
+    calls = start(proxy.hold_async(n) for n in range(limit + 50))
+    await assert_holds_exactly(limit, *services)
+    for service in services:
+        assert len(set(service.held)) == 1
+        service.release()
+    assert await asyncio.gather(*calls) == list(range(limit + 50))
+
+
+@on_loop
+async def test_large_requests_keep_the_limit_of_plain_connections(site):
+    service, proxy, large = site.serve(), site.proxy(), "x" * 70_000
+    shared = await proxy.port()
+    calls = start(proxy.hold(large) for _ in range(80))
+    await assert_holds_exactly(64, service)
+    assert await proxy.port() == shared
+    service.release()
+    assert await asyncio.gather(*calls) == [large] * 80
+
+
+@Pyro5.api.expose
+class Stock(Service):
+    def hold(self, value):
+        return super().hold(value)
+
+
+@on_loop
+async def test_a_stock_member_gets_16_calls_and_the_others_go_to_a_member_that_multiplexes(site, shared_cluster):
+    ours, stock = site.serve(), Stock()
+    daemon = site.enter_context(Pyro5.api.Daemon("127.0.0.1"))
+    threading.Thread(target=daemon.requestLoop, daemon=True).start()
+    site.callback(daemon.shutdown)
+    site.callback(stock.release)
+    shared_cluster.run("ns", "join", site.name, str(daemon.register(stock)))
+
+    proxy = site.proxy()
+    calls = start(proxy.hold(n) for n in range(200))
+    await assert_holds_exactly(200, ours, stock)
+    assert 0 < len(stock.held) == len(set(stock.held)) <= 16
+    assert len(set(ours.held)) == 1
+    ours.release()
+    stock.release()
+    assert await asyncio.gather(*calls) == list(range(200))
+    shared_cluster.run("ns", "leave", site.name, str(daemon.uriFor(stock)))
+
+
+@on_loop
+async def test_running_calls_and_open_iterators_count_as_connections_of_the_server(site):
+    service, cluster = site.serve(max_connections=10), site.connect()
+    proxy = cluster.proxy(site.name)
+    iterators = [await proxy.items() for _ in range(4)]
+    calls = start(proxy.hold_async(n) for n in range(20))
+    await until(lambda: len(service.held) >= 5)  # A health check may have a connection too.
+    with pytest.raises(pc.NotExecuted, match="no free workers"):
+        while len(service.held) <= 6:
+            await cluster.proxy(site.name, timeout=0.5).port()
+    for items in iterators:
+        items.close()
+    await until(lambda: len(service.held) >= 9)
+    assert len(service.held) <= 10
+    service.release()
+    assert await asyncio.gather(*calls) == list(range(20))
+    assert len(set(service.held)) == 1
+
+
+def test_the_budgets_follow_the_recent_calls_in_flight_and_not_the_limit(monkeypatch):
+    slots = Slots(BlockingRuntime(), 16)
+    slots.grow_at_once(16, lambda: 3072)
+    assert slots.count_recent_calls() == 16
+    for ticket in range(300):
+        assert run(slots.admit(ticket, "method", math.inf))
+    for ticket in range(260):
+        slots.release(ticket)
+    assert slots.count_recent_calls() == 300  # The calls of a dead member all need their tokens, one after another.
+    monkeypatch.setattr("pyro_cluster._client._slots._KEEP_EXTRA", -1)
+    assert slots.count_recent_calls() == 40
+
+
+@pytest.mark.parametrize(("options", "is_advised"), [({}, True), ({"max_concurrency": 100}, False)])
+@on_loop
+async def test_the_warning_of_long_waits_names_the_option_where_it_helps(
+    site, caplog, monkeypatch, options, is_advised
+):
+    monkeypatch.setattr("pyro_cluster._client._group._LONG_WAIT", 0.0)
+    service, proxy = site.serve(**options), site.connect(multiplex=False).proxy(site.name)
+    service.release()
+    await proxy.port()
+    with contextlib.suppress(pc.NotExecuted):
+        await asyncio.gather(*(proxy.hold() for _ in range(40)))
+    (warning,) = [message for message in caplog.messages if "max_connections" in message]
+    assert ("multiplex=True" in warning) == is_advised
+
+
+@pytest.mark.long
+def test_running_calls_outlast_the_closing_of_the_cluster(tmp_path):
+    config, secrets, secret = tmp_path / "node.yaml", tmp_path / "secrets", "joe:" + "j" * 16
+    config.write_text("log-level: info")
+    secrets.write_text(secret)
+
+    @on_loop
+    async def close_cluster(site):
+        service = site.serve(acl=True, cluster=site.enter_context(pc.connect(nodes.address, secret=secret)))
+        proxy = site.connect(secret=secret).proxy(site.name)
+        calls = start(proxy.hold(n) for n in range(5))
+        await until(lambda: len(service.held) == 5)
+        config.write_text(f"secret-file: {secrets}")
+        nodes.kill(0)
+        nodes.start(0)
+        while set(await asyncio.gather(*(proxy.port() for _ in range(5)))) == set(service.held):
+            await asyncio.sleep(0.05)
+        service.release()
+        assert await asyncio.gather(*calls) == list(range(5))
+        assert len(set(service.held)) == 1
+
+    with LocalCluster(1, ["--config", str(config)]) as nodes, Site(nodes.address) as site:
+        close_cluster(site)
