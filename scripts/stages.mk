@@ -30,7 +30,7 @@ chromium:
 
 ##@ Slower tests: the stages of .ci/run and of "make before-release"
 
-STAGES = test-race test-long test-faults test-power test-stopping test-gray test-events test-security test-liveness test-proxy test-stalls api released-guides test-upgrade test-million \
+STAGES = test-race test-long test-faults test-power test-stopping test-multiplex test-gray test-events test-security test-liveness test-proxy test-stalls api released-guides test-upgrade test-million \
   test-modes test-slow-path test-pythons test-applications test-postgres test-examples test-suites test-java test-page \
   test-localhost6 test-machines test-tools test-install test-deb lint-workflows cross test-macos test-windows
 
@@ -98,6 +98,10 @@ test-conformance: build venv ## what every call can rely on, for each kind of se
 .PHONY: test-stopping
 test-stopping: ## every way to stop with every kind of server, with and without mTLS; test-conformance runs half of it
 	$(MAKE) test-conformance CONFORMANCE='-conformance.full -run /rule3/^stop_by $(CONFORMANCE)'
+
+.PHONY: test-multiplex
+test-multiplex: ## the rows of test-conformance with an asyncio client that has multiplex=True
+	$(MAKE) test-conformance CONFORMANCE='-conformance.multiplex -run TestConformance $(CONFORMANCE)'
 
 .PHONY: test-gray
 test-gray: venv ## how often each kind of client waits for a node that is half alive, Linux with iproute2 and strace

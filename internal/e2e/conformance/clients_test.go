@@ -188,6 +188,9 @@ type pythonClients struct {
 
 func (w *testbed) startPythonClients(t *testing.T) *pythonClients {
 	cmd := w.nodes.command(e2e.Python(t), "testdata/clients.py", w.name)
+	if *multiplex {
+		cmd.Args = append(cmd.Args, "--multiplex")
+	}
 	calls, err := cmd.StdinPipe()
 	must(t, err)
 	replies, theirs, err := os.Pipe()

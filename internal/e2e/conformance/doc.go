@@ -5,6 +5,7 @@
 //	make test-conformance CONFORMANCE='-v -run /rule1/slow_write/go-active/gateway'
 //	make test-conformance CONFORMANCE=-conformance.mtls
 //	make test-stopping
+//	make test-multiplex
 //	make test-gray
 //	make test-events EVENTS='-v -run TestEvents/restored'
 //

@@ -111,7 +111,7 @@ func unsavableFailsAlone(t *testing.T, w *testbed) {
 	w.each(t, func(t *testing.T, c *client) { c.do("write", nothing).want(t, succeeded) })
 	id, first := w.clients[0].begin(generous, "removed", sleep(time.Second))
 	w.awaitStart(t, id)
-	_, bad := w.clients[1].begin(generous, "write", unsavable)
+	_, bad := w.clients[1%len(w.clients)].begin(generous, "write", unsavable)
 	w.each(t, func(t *testing.T, c *client) { w.wantKept(t, c.do("write", nothing).want(t, succeeded)) })
 	w.wantKept(t, first().want(t, succeeded), bad().want(t, raised))
 }

@@ -17,6 +17,8 @@ var (
 	worlds  = flag.Int("conformance.worlds", 5*runtime.GOMAXPROCS(0), "how many worlds run side by side")
 	allMTLS = flag.Bool("conformance.mtls", false, "run all rows with mTLS")
 	full    = flag.Bool("conformance.full", false, "also run what is left out to keep the suite short")
+
+	multiplex = flag.Bool("conformance.multiplex", false, "run the rows of the Python package with only its asyncio client, and multiplex=True")
 )
 
 // A row is a situation that shows a rule.
@@ -28,6 +30,8 @@ type row struct {
 	clients clientKind
 	// fullOnly are the servers that are left out without -conformance.full.
 	fullOnly serverKind
+	// multiplexOnly leaves the row out without -conformance.multiplex.
+	multiplexOnly bool
 	// members is the number of servers; zero means three.
 	members int
 	// perClient gives each kind of client a testbed of its own.
@@ -41,6 +45,18 @@ type row struct {
 	// switches are files that the servers find in the testbed's directory when they start.
 	switches []string
 	run      func(t *testing.T, w *testbed)
+}
+
+// clientsToRun returns the row's clients under the flags.  Zero means that the row is left out.
+func (r row) clientsToRun() clientKind {
+	clients := cmp.Or(r.clients, allClients)
+	switch {
+	case *multiplex && clients&packageClients != 0:
+		return asyncioClient
+	case *multiplex || r.multiplexOnly:
+		return 0
+	}
+	return clients
 }
 
 var table []row
@@ -57,7 +73,10 @@ func TestConformance(t *testing.T) {
 	var all sync.WaitGroup
 	defer all.Wait()
 	for _, r := range table {
-		clients := []clientKind{cmp.Or(r.clients, allClients)}
+		clients := []clientKind{r.clientsToRun()}
+		if clients[0] == 0 {
+			continue
+		}
 		if r.perClient {
 			clients = kinds(clients[0])
 		}

@@ -20,6 +20,7 @@ import stock_tls
 
 stock_tls.configure()
 NAME = sys.argv[1]
+MULTIPLEX = "--multiplex" in sys.argv[2:]
 loop = asyncio.new_event_loop()
 threading.Thread(target=loop.run_forever, daemon=True).start()
 printing = threading.Lock()
@@ -33,7 +34,7 @@ def on_loop(function):
     return asyncio.run_coroutine_threadsafe(run(), loop).result()
 
 
-cluster, aio_cluster = pc.connect(), on_loop(pc.aio.connect)
+cluster, aio_cluster = pc.connect(), on_loop(lambda: pc.aio.connect(multiplex=MULTIPLEX))
 
 
 def call_blocking(call):
@@ -76,7 +77,7 @@ def call_as_new_client(call):
     name, method, *args = call["args"]
 
     async def call_with_asyncio():
-        async with await pc.aio.connect(timeout=call["timeout"]) as new:
+        async with await pc.aio.connect(timeout=call["timeout"], multiplex=MULTIPLEX) as new:
             return await getattr(new.proxy(name), method)(*args)
 
     if call["client"] == "asyncio":

@@ -42,6 +42,8 @@ def act(id, action, arg):
     """Do one of the actions that calls_test.go describes."""
     if not flags.kind.startswith("stock"):
         record("id", f"{id}={pc.current_call().id}")
+    if action == "gate":
+        record("peer", f"{id}={Pyro5.api.current_context.client_sock_addr}".replace(" ", ""))
     record("start", id)
     try:
         match action:
