@@ -28,6 +28,8 @@ const (
 
 	// AbilityDrainNotices means that the client reads the notice with PCDR on a plain connection too.
 	AbilityDrainNotices = 1 << 3
+
+	// The flag 1 << 4 is taken: with it, the Python package asks a Python server to multiplex.
 )
 
 // The values of annotation PCAB for a multiplexed connection.
