@@ -14,7 +14,6 @@ from .._io._runtime import poller
 from ._connection import Connection
 
 _READ_SIZE = 1 << 16
-_WRITE_SIZE = 1 << 18
 _QUICK_WRITES = 8  # A flush leaves the rest to the writer after this many, since it may run on the event loop.
 _MAX_UNSENT = 4 << 20  # While more bytes than this wait for the client, no further request is read.
 _WOULD_BLOCK = BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError
@@ -35,7 +34,7 @@ class SharedSocket:
         self._lock = threading.Lock()
         self.messages = collections.deque[bytes]()
         """Any thread may append a message, and then has to see to a ``flush``."""
-        self._rest = memoryview(b"")  # After a write that would have blocked, TLS requires the same bytes again.
+        self._rest: bytes | memoryview = b""  # After a write that would have blocked, TLS wants the same bytes again.
         self._has_writer = False
         self._is_closed = False
 
@@ -68,37 +67,40 @@ class SharedSocket:
 
     def flush(self) -> None:
         """Write the messages, or have them written. This neither blocks nor raises."""
-        for _ in range(_QUICK_WRITES):
-            if not self.has_unsent:
+        writes = 0
+        while self.messages or self._rest:
+            writes += 1
+            if writes > _QUICK_WRITES or not self._write():
+                self._leave_to_writer()
                 return
-            if not self._write():
-                break
+
+    def _leave_to_writer(self) -> None:
         with self._lock:
-            needs_writer = self.has_unsent and not self._has_writer
-            self._has_writer |= needs_writer
-        if needs_writer:
+            had_writer, self._has_writer = self._has_writer, True
+        if not had_writer:
             try:
                 self._start_writer(self._write_all)
             except RuntimeError:  # out of threads
                 self.close()
 
     def _write(self) -> bool:
-        """Write what the socket takes at once, and report whether that was anything."""
+        """Write what the socket takes at once, and report whether it has taken anything."""
         try:
             with self._lock:
-                if self._is_closed:
-                    self._rest = memoryview(b"")
-                    self.messages.clear()
-                if not self._rest:
-                    self._rest = memoryview(b"".join([self.messages.popleft() for _ in range(len(self.messages))]))
-                if self._rest:
-                    sent = self._sock.send(self._rest[:_WRITE_SIZE])
-                    self._rest = self._rest[sent:] or memoryview(b"")  # An empty view would keep its bytes.
+                data = self._rest = self._rest or self._take_messages()
+                sent = len(data) if self._is_closed or not data else self._sock.send(data)
+                self._rest = memoryview(data)[sent:] if sent < len(data) else b""
         except _WOULD_BLOCK:
             return False
         except (OSError, ValueError):
             self.close()
         return True
+
+    def _take_messages(self) -> bytes:
+        messages = self.messages
+        if len(messages) == 1:
+            return messages.popleft()
+        return b"".join([messages.popleft() for _ in range(len(messages))])
 
     def _write_all(self) -> None:
         while True:
