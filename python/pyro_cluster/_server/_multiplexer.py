@@ -217,11 +217,13 @@ class Multiplexer:
                 lane.cancel()
         except MovedToLoop as moved:
             return LoopCall(self._host.on_loop, lane, request, moved, self._finish_on_loop)
-        except errors.PyroError as error:  # The request is invalid. A plain connection would end.
-            self._host.refuse(lane, _header_of(request), errors.ProtocolError(str(error)))
-        except BaseException:
-            log.exception("a multiplexed connection from %s failed", lane.peer)
-            self.hang_up()
+        except BaseException as error:
+            is_invalid_request = isinstance(error, errors.PyroError) and lane.method is None
+            if is_invalid_request:  # A plain connection would end here.
+                self._host.refuse(lane, _header_of(request), errors.ProtocolError(str(error)))
+            else:
+                log.exception("a multiplexed connection from %s failed", lane.peer)
+                self.hang_up()
         return None
 
     def _admit(self, lane: Lane) -> bool:
