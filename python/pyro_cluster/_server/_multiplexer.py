@@ -256,6 +256,8 @@ class Multiplexer:
         return seconds if self._host.paces.observe(lane.method, seconds, lane.cpu_before) else 0.0
 
     def _note_stall(self, lane: Lane) -> None:
+        if lane.method is not None:
+            self._host.paces.note_stall(lane.method)
         self._offer_reading(lane, delay=math.inf)
 
     def _offer_reading(self, lane: Lane, delay: float = 0.0) -> None:

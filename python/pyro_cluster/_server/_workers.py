@@ -75,6 +75,10 @@ class Paces:
     def is_slow(self, method: str) -> bool:
         return self._scores.get(method, _FIRST_SCORE) >= _SLOW_SCORE
 
+    def note_stall(self, method: str) -> None:
+        """Take a method for slow at once, since the call that has stalled may not end for a long time."""
+        self._scores[method] = max(self._scores.get(method, 0), _FIRST_SCORE)
+
     def observe(self, method: str, seconds: float, cpu_before: float) -> bool:
         """Record a call that has just ended in this thread, and report whether it was slow."""
         is_slow = seconds > _SLOW_WAIT and (seconds > _SLOW_CALL or _waited(seconds, cpu_before) > _SLOW_WAIT)
