@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import bisect
 import collections
+import contextlib
 import math
 import threading
 import time
@@ -69,23 +70,28 @@ class _Waiter:
 
 
 class _Deadlines:
-    """The deadlines of the running calls, sorted for each method, so that no arrival has to look at all calls."""
+    """The deadlines of the running calls, sorted for each method, so that no arrival has to look at all calls.
+
+    A call is sorted in only when somebody counts, so that a server with few calls does not pay for that.
+    """
 
     def __init__(self) -> None:
+        self.unsorted: dict[CallInfo, bool] = {}
+        """Add each call here. To remove it, pop it from here, or call ``remove_sorted`` if it is missing."""
         self._lock = threading.Lock()
         self._by_method = collections.defaultdict[str | None, list[float]](list)
 
-    def add(self, call: CallInfo) -> None:
-        with self._lock:
-            bisect.insort(self._by_method[call._member], call._deadline)
-
-    def remove(self, call: CallInfo) -> None:
+    def remove_sorted(self, call: CallInfo) -> None:
         with self._lock:
             deadlines = self._by_method[call._member]
             del deadlines[bisect.bisect_left(deadlines, call._deadline)]
 
     def count_passed(self, method: str | None) -> int:
         with self._lock:
+            with contextlib.suppress(KeyError):
+                while True:
+                    call, _ = self.unsorted.popitem()
+                    bisect.insort(self._by_method[call._member], call._deadline)
             return bisect.bisect_left(self._by_method[method], time.monotonic())
 
 
@@ -111,7 +117,7 @@ class Capacity:
             self._check_abandoned(call._member)
         if self.limit is None:
             self._running[call] = 0.0
-            self._deadlines.add(call)
+            self._deadlines.unsorted[call] = True
             return
 
         with self._lock:
@@ -120,7 +126,7 @@ class Capacity:
             if self._free:
                 self._free -= 1
                 self._running[call] = time.monotonic()
-                self._deadlines.add(call)
+                self._deadlines.unsorted[call] = True
                 return
             self._check_arrival(call, time.monotonic())
             retryable = call._deadline != math.inf and not mid_batch
@@ -129,7 +135,8 @@ class Capacity:
         self._await_turn(waiter, caller)
 
     def release(self, call: CallInfo) -> None:
-        self._deadlines.remove(call)
+        if not self._deadlines.unsorted.pop(call, False):
+            self._deadlines.remove_sorted(call)
         if self.limit is None:
             del self._running[call]
             return
@@ -166,7 +173,8 @@ class Capacity:
         if waiter.refusal is not None:
             raise waiter.refusal
         if caller.is_lost():
-            self._deadlines.remove(waiter.call)
+            if not self._deadlines.unsorted.pop(waiter.call, False):
+                self._deadlines.remove_sorted(waiter.call)
             with self._lock:
                 del self._running[waiter.call]
                 self._pass_turn(time.monotonic())
@@ -251,7 +259,7 @@ class Capacity:
                 continue
             self._queue.popleft()
             self._running[waiter.call] = now
-            self._deadlines.add(waiter.call)
+            self._deadlines.unsorted[waiter.call] = True
             waiter.decide(None)
             return
         self._free += 1
