@@ -306,6 +306,12 @@ class Multiplexer:
 
     def _flush_for_loop(self) -> None:
         self._is_flush_due = False
+        # In the main thread, a signal handler may raise in the midst of a write. That would end the connection just
+        # when the server begins to drain.
+        if threading.current_thread() is threading.main_thread():
+            with contextlib.suppress(RuntimeError):  # out of threads
+                self._start_writer(self._socket.flush)
+                return
         self._socket.flush()
 
     def _finish(self, lane: Lane) -> None:
@@ -334,21 +340,17 @@ class Multiplexer:
             self._host.on_loop.start(calls)
         self._socket.flush()
 
-    def _start_writer(self, write_all: Callable[[], None]) -> None:
+    def _start_writer(self, write: Callable[[], None]) -> None:
         activity = self._dispatcher.activity
 
-        def write() -> None:
+        def write_as_activity() -> None:
+            activity.begin()  # A drain must wait for the replies.
             try:
-                write_all()
+                write()
             finally:
                 activity.end()
 
-        activity.begin()  # A drain must wait for the replies.
-        try:
-            self._workers.submit(write)
-        except RuntimeError:
-            activity.end()
-            raise
+        self._workers.submit(write_as_activity)
 
 
 def _header_of(request: bytes) -> Message:

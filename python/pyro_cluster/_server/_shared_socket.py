@@ -35,7 +35,7 @@ class SharedSocket:
         self.messages = collections.deque[bytes]()
         """Any thread may append a message, and then has to see to a ``flush``."""
         self._rest: bytes | memoryview = b""  # After a write that would have blocked, TLS wants the same bytes again.
-        self._has_writer = False
+        self._has_writer = self._is_writing = False
         self._is_closed = False
 
     @property
@@ -87,14 +87,20 @@ class SharedSocket:
         """Write what the socket takes at once, and report whether it has taken anything."""
         try:
             with self._lock:
+                if self._is_writing:  # An exception has cut the last write short, so its bytes might be sent twice.
+                    self._close()
+                self._is_writing = True
                 data = self._rest = self._rest or self._take_messages()
-                sent = len(data) if self._is_closed or not data else self._sock.send(data)
+                try:
+                    sent = len(data) if self._is_closed or not data else self._sock.send(data)
+                except _WOULD_BLOCK:
+                    sent = 0
                 self._rest = memoryview(data)[sent:] if sent < len(data) else b""
-        except _WOULD_BLOCK:
-            return False
+                self._is_writing = False
         except (OSError, ValueError):
             self.close()
-        return True
+            return True
+        return sent > 0 or not data
 
     def _take_messages(self) -> bytes:
         messages = self.messages
@@ -118,6 +124,9 @@ class SharedSocket:
     def close(self) -> None:
         """Hang up, and drop what is unsent. Call this before the descriptor is closed and may be reused."""
         with self._lock:
-            if not self._is_closed:
-                self._is_closed = True
-                self._connection.hang_up()
+            self._close()
+
+    def _close(self) -> None:
+        if not self._is_closed:
+            self._is_closed = True
+            self._connection.hang_up()
