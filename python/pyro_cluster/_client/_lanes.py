@@ -154,13 +154,16 @@ class MultiplexedConnection(Connection):
             self._fail(None)
             return
         messages = self._unsent[:]
-        del self._unsent[: len(messages)]
-        self.writes += 1
         try:
+            self.writes += 1
+            del self._unsent[: len(messages)]
             if messages:
                 self.stream.send_nowait(b"".join(messages))
         except OSError as error:
             self._fail(error)
+        except BaseException:  # After KeyboardInterrupt, nobody knows how much has been written.
+            self._fail(ConnectionAbortedError("an interrupt has cut a write short"))
+            raise
 
     def _receive(self, data: bytes) -> None:
         self._heard_at = time.monotonic()

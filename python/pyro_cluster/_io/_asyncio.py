@@ -21,6 +21,11 @@ from ._process import notice_fork, reset_after_fork
 from ._runtime import NO_UNIX_SOCKETS, Address, OnEnd, T, poller, report
 
 _TIMER_SLACK = 0.005  # seconds by which a timeout may be late, so that many share one scan
+_READ_SIZE = 65536
+# A stream that pushes its bytes writes this at the start of its buffer once it has handed them over. If the mark is
+# missing at the next read, an exception such as KeyboardInterrupt has lost bytes, perhaps within asyncio itself. The
+# bytes of later messages would then complete an earlier one.
+_HANDED_OVER = os.urandom(8)
 
 
 class AsyncioRuntime:
@@ -35,7 +40,7 @@ class AsyncioRuntime:
         self._tasks: set[asyncio.Task[object]] = set()
         self.waiters = _Waiters()
         # The loop reads one socket at a time, and each stream copies its bytes at once. So they share this buffer.
-        self._read_buffer = memoryview(bytearray(65536))
+        self._read_buffer = memoryview(bytearray(_READ_SIZE))
         reset_after_fork(self)
 
     def after_fork(self) -> None:
@@ -210,6 +215,7 @@ class _Stream(asyncio.BufferedProtocol):
         if self.transport is None:
             on_end(self._error)
         else:
+            self._buffer = memoryview(bytearray(_HANDED_OVER.ljust(_READ_SIZE)))
             self._on_data, self._on_end = on_data, on_end
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -230,6 +236,8 @@ class _Stream(asyncio.BufferedProtocol):
             on_end(exc)
 
     def get_buffer(self, sizehint: int) -> memoryview:
+        if self._on_data is not None and self._buffer[: len(_HANDED_OVER)] != _HANDED_OVER:
+            raise ConnectionAbortedError("an interrupt has lost a part of the replies")
         return self._buffer
 
     def buffer_updated(self, nbytes: int) -> None:
@@ -239,6 +247,7 @@ class _Stream(asyncio.BufferedProtocol):
             self._wake()
         else:
             self._on_data(data)
+            self._buffer[: len(_HANDED_OVER)] = _HANDED_OVER
 
     def pause_writing(self) -> None:
         self._writable = False
