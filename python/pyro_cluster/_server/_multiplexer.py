@@ -21,6 +21,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from Pyro5 import errors, protocol, serializers
+from Pyro5.callcontext import current_context
 
 from .._codec._wire import HEADER_SIZE, MAX_MULTIPLEXED_REQUEST, Message, read_frame
 from ._capacity import Overloaded
@@ -289,8 +290,14 @@ class Multiplexer:
 
     def _finish_on_loop(self, lane: Lane) -> None:
         if lane.latest_iterator:
+            pyro_values = current_context.to_global()
+
+            def serve_in_context() -> None:
+                current_context.from_global(pyro_values)
+                self._serve_iterator(lane)
+
             try:
-                self._workers.submit(functools.partial(self._serve_iterator, lane))
+                self._workers.submit(serve_in_context)
             except RuntimeError:  # Without a thread, the iterator ends before its first step.
                 lane.cancel()
                 self._serve_iterator(lane)

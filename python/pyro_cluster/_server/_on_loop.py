@@ -42,8 +42,8 @@ class LoopCall:
         try:
             self.context.run(self._answer, outcome)
         finally:
-            current_context.from_global(ambient)
             self._on_end(self._lane)
+            current_context.from_global(ambient)
             self._dispatcher.activity.end()
 
     def end_cancelled(self) -> None:
