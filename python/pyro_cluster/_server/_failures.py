@@ -8,6 +8,7 @@ from types import TracebackType
 from typing import Any
 
 from Pyro5 import config, errors, protocol, serializers
+from Pyro5.callcontext import current_context
 
 from .._codec import _annotations, _codes, _remote_exceptions
 from ._capacity import Overloaded, Pushback, ShuttingDown, Stalled
@@ -30,6 +31,12 @@ def serializer_of(request: Any) -> Any:
 def refusal(request: Any, error: Exception) -> bytes:
     """Return the reply that says that the call did not run."""
     return failure(request, error, {_annotations.NOT_EXECUTED: b""})
+
+
+def lost_reply(request: Any, reason: Exception) -> bytes:
+    """Return the reply to a multiplexed call whose own cannot be built. A plain connection would end instead."""
+    current_context.correlation_id = None  # A method may have put anything there.
+    return failure(request, errors.ConnectionClosedError(f"the server cannot answer the call: {_text(reason)}"))
 
 
 def push_back(request: Any, reason: Pushback) -> bytes:

@@ -27,6 +27,7 @@ from .._codec._wire import HEADER_SIZE, MAX_MULTIPLEXED_REQUEST, Message, read_f
 from ._capacity import Overloaded
 from ._connection import Connection
 from ._dispatch import Dispatcher, MovedToLoop
+from ._failures import lost_reply
 from ._fast_path import FastPath
 from ._lane import Lane
 from ._on_loop import LoopCall, OnLoop
@@ -218,14 +219,21 @@ class Multiplexer:
                 lane.cancel()
         except MovedToLoop as moved:
             return LoopCall(self._host.on_loop, lane, request, moved, self._finish_on_loop)
-        except BaseException as error:
-            is_invalid_request = isinstance(error, errors.PyroError) and lane.method is None
-            if is_invalid_request:  # A plain connection would end here.
-                self._host.refuse(lane, _header_of(request), errors.ProtocolError(str(error)))
-            else:
-                log.exception("a multiplexed connection from %s failed", lane.peer)
-                self.hang_up()
+        except Exception as error:  # noqa: BLE001 - a plain connection would end here
+            self._answer_failure(lane, _header_of(request), error, is_new)
+        except BaseException:  # noqa: BLE001 - a greenlet was killed
+            self.hang_up()
         return None
+
+    def _answer_failure(self, lane: Lane, request: Message, error: Exception, is_new: bool) -> None:
+        is_invalid_request = isinstance(error, errors.PyroError) and is_new and lane.method is None
+        if is_invalid_request:
+            self._host.refuse(lane, request, errors.ProtocolError(str(error)))
+            return
+        log.error("cannot answer a call from %s", lane.peer, exc_info=error)
+        lane.cancel()
+        if not request.flags & protocol.FLAGS_ONEWAY:
+            lane.send_reply(lost_reply(request, error))
 
     def _admit(self, lane: Lane) -> bool:
         """Count a lane as running, or refuse it. The connection itself pays for one lane."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import concurrent.futures
 import inspect
+import logging
 from collections.abc import Callable, Sequence
 from typing import Any
 
@@ -13,9 +14,12 @@ from .._codec._wire import Message
 from ._containment import Raised
 from ._dispatch import Dispatcher, MovedToLoop
 from ._expose import Operation
+from ._failures import lost_reply
 from ._lane import Lane
 from ._runner import Runner
 from ._stats import OK
+
+log = logging.getLogger("pyro_cluster.serve")
 
 
 class LoopCall:
@@ -41,6 +45,9 @@ class LoopCall:
         current_context.from_global(self.pyro_values)
         try:
             self.context.run(self._answer, outcome)
+        except Exception as error:
+            log.exception("cannot answer a call from %s", self._lane.peer)
+            self._lane.send_reply(lost_reply(self._request, error))
         finally:
             self._on_end(self._lane)
             current_context.from_global(ambient)
