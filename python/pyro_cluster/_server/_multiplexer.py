@@ -19,6 +19,7 @@ import threading
 import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from typing import Any
 
 from Pyro5 import errors, protocol, serializers
 from Pyro5.callcontext import current_context
@@ -297,27 +298,29 @@ class Multiplexer:
             self._socket.flush()
 
     def _finish_on_loop(self, lane: Lane) -> None:
-        if lane.latest_iterator:
-            pyro_values = current_context.to_global()
-
-            def serve_in_context() -> None:
-                current_context.from_global(pyro_values)
-                self._serve_iterator(lane)
-
-            try:
-                self._workers.submit(serve_in_context)
-            except RuntimeError:  # Without a thread, the iterator ends before its first step.
-                lane.cancel()
-                self._serve_iterator(lane)
-            return
-
-        self._finish(lane)
         loop = asyncio._get_running_loop()
-        if loop is None:  # The call has not reached the loop.
+        if loop is None:  # The call has failed before it reached the loop.
+            self._finish(lane)
             self._socket.flush()
-        elif not self._is_flush_due:
-            self._is_flush_due = True
-            loop.call_soon(self._flush_for_loop, context=contextvars.Context())
+        elif lane.latest_iterator:
+            # The task still refers to the iterator. Its cleanup would run on the loop if a worker let go of it first.
+            loop.call_soon(self._give_iterator_a_thread, lane, current_context.to_global())
+        else:
+            self._finish(lane)
+            if not self._is_flush_due:
+                self._is_flush_due = True
+                loop.call_soon(self._flush_for_loop, context=contextvars.Context())
+
+    def _give_iterator_a_thread(self, lane: Lane, pyro_values: dict[str, Any]) -> None:
+        def serve_in_context() -> None:
+            current_context.from_global(pyro_values)
+            self._serve_iterator(lane)
+
+        try:
+            self._workers.submit(serve_in_context)
+        except RuntimeError:  # Without a thread, the iterator ends before its first step.
+            lane.cancel()
+            self._serve_iterator(lane)
 
     def _flush_for_loop(self) -> None:
         self._is_flush_due = False

@@ -160,6 +160,32 @@ async def test_a_bad_request_fails_only_itself(site, argument, error):
     assert not service.notes
 
 
+@pytest.mark.parametrize("method", ["spoil_reply", "spoil_reply_async"])
+@on_loop
+async def test_a_reply_that_cannot_be_built_fails_only_its_call(site, method):
+    service, proxy = site.serve(), site.proxy()
+    (neighbour,) = start([proxy.hold("done")])
+    await until(lambda: service.held)
+    with pytest.raises(pc.OutcomeUnknown, match="cannot answer"):
+        await getattr(proxy, method)()
+    assert [await proxy.port()] == service.held
+    service.release()
+    assert await neighbour == "done"
+
+
+@on_loop
+async def test_the_cleanup_of_an_iterator_without_a_step_has_the_context_of_its_call(site):
+    service, proxy = site.serve(), site.proxy()
+    (call,) = start([proxy.rows()])
+    await until(lambda: service.held)
+    call.cancel()
+    await asyncio.wait([call])
+    assert [await proxy.port()] == service.held
+    service.release()
+    await until(lambda: service.notes)
+    assert service.notes == [True]
+
+
 @on_loop
 async def test_a_large_reply_arrives_whole_among_small_ones(site):
     site.serve()

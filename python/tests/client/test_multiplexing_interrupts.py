@@ -24,8 +24,7 @@ def interrupt_after(function, times=1):
     returns = []
 
     def profile(frame, event, callee):
-        is_wakeup_of_loop = "self" in frame.f_code.co_name
-        if event == "c_return" and callee.__name__ == function and not is_wakeup_of_loop:
+        if event == "c_return" and callee.__name__ == function:
             returns.append(None)
             if len(returns) == times:
                 raise KeyboardInterrupt
@@ -68,11 +67,11 @@ def test_an_interrupted_read_ends_the_connection_and_splices_no_replies(site):
 
 
 def test_an_event_loop_in_the_main_thread_leaves_the_writes_of_a_server_to_other_threads(site, monkeypatch):
-    monkeypatch.setattr(threading, "main_thread", lambda own=threading.current_thread(): own)  # noqa: B008
-    sends = []
+    own_thread, sends = threading.current_thread(), []
+    monkeypatch.setattr(threading, "main_thread", lambda: own_thread)
 
     def note_sends(frame, event, callee):
-        if event == "c_call" and callee.__name__ == "send" and "pyro_cluster" in frame.f_code.co_filename:
+        if event == "c_call" and callee.__qualname__ == "socket.send" and "pyro_cluster" in frame.f_code.co_filename:
             sends.append(frame.f_code.co_name)
 
     async def call():

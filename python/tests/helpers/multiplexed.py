@@ -19,6 +19,22 @@ def port():
     return current_context.client_sock_addr[1]
 
 
+class Rows:
+    """An iterator that notes whether its cleanup sees the client of the call that has made it."""
+
+    def __init__(self, notes):
+        self._notes, self._client = notes, current_context.client
+
+    def __iter__(self):
+        return self
+
+    def __next__(self):
+        return 1
+
+    def __del__(self):
+        self._notes.append(current_context.client is self._client)
+
+
 class Service:
     def __init__(self):
         self.held = []  # the client's port in each call of a method that waits
@@ -73,6 +89,16 @@ class Service:
     def thread(self):
         self.hold()
         return threading.get_ident()
+
+    def spoil_reply(self):
+        current_context.correlation_id = "not a UUID"
+
+    async def spoil_reply_async(self):
+        self.spoil_reply()
+
+    async def rows(self):
+        await self.hold_async()
+        return Rows(self.notes)
 
     def text(self, size):
         return "x" * size
