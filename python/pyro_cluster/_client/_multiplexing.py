@@ -16,7 +16,7 @@ from ._outcome import Failed
 
 
 async def prepare_attempt(group: Group, call: Call, member: Member) -> Member | None:
-    """Return the member that gets the attempt, or None if the call has waited and must choose again. Raises Failed."""
+    """Return the member that gets the attempt, or None if the call must choose again. Raises Failed."""
     may_get_lane = member.multiplexes is not False and not call.needs_plain
     if may_get_lane and not member.has_free_lane():
         has_dialled = await _connect(group, call, member)
@@ -24,17 +24,23 @@ async def prepare_attempt(group: Group, call: Call, member: Member) -> Member | 
             return None
 
     slots = group.plain_slots
-    if slots is None or call.attempts:  # A hedge shares the slot of the first attempt, and must not wait.
+    if slots is None:
         return member
     if member.multiplexes and not call.needs_plain:
-        slots.release(call)
+        if not call.attempts:
+            slots.release(call)
         return member
     if slots.holds(call):
         return member
 
     slots.release(call)
-    if slots.enqueue(call):
+    slots.enqueue(call)
+    slots.resize()
+    if slots.holds(call):
         return member
+    if call.attempts:  # A hedge must not wait, since the open attempt may be answered meanwhile.
+        slots.release(call)
+        return None
     if alternative := _member_with_free_lane(group, call, member):
         slots.release(call)
         return alternative
