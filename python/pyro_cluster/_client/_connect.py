@@ -47,8 +47,9 @@ async def _checked(group: Group, call: Call, member: Member, idle: Connection | 
     is_probe_of_python = call.method.request == DESCRIBE and call.name.startswith("__")
     if is_offered(call.method, idle.metadata) or is_probe_of_python:
         return idle
-    if idle.metadata.is_package and _is_offered_elsewhere(group, call, member):
-        # A server of this package gains no methods while it runs, and the call can fail over to another member.
+    # A server of this package gains no methods while it runs. So a lane, whose dial would have no slot, needs no new
+    # handshake, and neither does a call that can fail over to another member.
+    if idle.is_lane or (idle.metadata.is_package and _is_offered_elsewhere(group, call, member)):
         return idle
     return await _with_new_methods(group, call, member, idle)
 
