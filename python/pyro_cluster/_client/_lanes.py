@@ -66,7 +66,8 @@ class MultiplexedConnection(Connection):
 
     def is_usable(self, now: float) -> bool:
         """Report whether it takes new calls."""
-        needs_check = not (self.is_closed or self._awaited or now - self._heard_at < JUST_USED)
+        expects_bytes = self._awaited or self._missing
+        needs_check = not (self.is_closed or expects_bytes or now - self._heard_at < JUST_USED)
         is_out_of_numbers = not (self._idle or self._free_numbers)
         if is_out_of_numbers or (needs_check and not self.stream.is_quiet()):
             self.close()

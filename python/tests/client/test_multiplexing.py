@@ -195,6 +195,30 @@ async def test_a_large_reply_arrives_whole_among_small_ones(site):
     assert (before, len(large), after) == (shared, 20_000_000, shared)
 
 
+@on_loop
+async def test_the_rest_of_a_large_reply_does_not_pass_for_the_end_of_the_connection(site):
+    has_begun, may_go_on = threading.Event(), threading.Event()
+
+    def cut(data):
+        if b"xxxx" in data and not has_begun.is_set():
+            yield data[:100]
+            has_begun.set()
+            may_go_on.wait()
+            data = data[100:]
+        yield data
+
+    site.serve()
+    proxy = site.proxy(site.relay(cut).uri)
+    shared = await proxy.port()
+    (large,) = start([proxy.text(10_000)])
+    await until(has_begun.is_set)
+    await asyncio.sleep(0.02)
+    may_go_on.set()
+    time.sleep(0.05)  # noqa: ASYNC251 (the rest arrives, and the loop has not read it at the next call)
+    assert await proxy.port() == shared
+    assert len(await large) == 10_000
+
+
 @pytest.mark.parametrize("ending", ["close", "cancellation", "closed client"])
 @on_loop
 async def test_the_thread_of_a_method_runs_the_steps_and_the_cleanup_of_its_iterator(site, ending):
