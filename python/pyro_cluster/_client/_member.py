@@ -319,9 +319,11 @@ class Member:
                         raise
                 if last > deadline:
                     self.probe()
-        except BaseException:
+        except BaseException as error:
             connection.close()
-            self.close_idle()  # the others have been idle for even longer
+            is_given_up_lane = connection.is_lane and not isinstance(error, TRANSPORT_ERRORS)
+            if not is_given_up_lane:
+                self.close_idle()  # the others have been idle for even longer
             raise
 
     def close_idle(self) -> None:
