@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import time
+import weakref
+from collections.abc import Collection
 
 from .._codec._codes import Code
 from .._interceptor import Interceptor
@@ -44,6 +46,7 @@ class Group:
         self.dialer = dialer
         self.policy = policy
         self.members: list[Member] = []  # The list is replaced, and never changed in place.
+        self._leavers: list[weakref.ref[Member]] = []  # former members, which may still have calls in flight
         self.metadata: Metadata | None = None  # the metadata of the member that was called last
         self.serializer_id: int = dialer.serializer.serializer_id
         self.runtime = dialer.runtime
@@ -69,21 +72,39 @@ class Group:
     def subset(self) -> Subset:
         return Subset(self.members if self.policy.spreads_calls else [], self.policy.random)
 
+    def retire(self, members: Collection[Member]) -> None:
+        """Let members go that are no longer listed. Their calls may go on for as long as they drain."""
+        still_busy = [each for each in self._list_leavers() if each.calls]
+        self._leavers = [weakref.ref(each) for each in (*still_busy, *members)]
+        for member in members:
+            member.retire()
+
+    def _list_leavers(self) -> list[Member]:
+        return [member for reference in self._leavers if (member := reference()) is not None]
+
+    def _count_calls_at_leavers(self, multiplexed: bool) -> int:
+        """These calls come on top of the limits, or a draining server would keep all calls from its successor."""
+        ours = (each for each in self._list_leavers() if each.metadata is not None and each.metadata.is_own_server)
+        return sum(len(member.calls) for member in ours if bool(member.multiplexes) == multiplexed)
+
     def _most_plain_calls(self) -> int:
         """Return the limit for plain connections. It stays low until a handshake has shown what the servers are."""
         known = [member.metadata.is_own_server for member in self.members if member.metadata is not None]
+        if not all(known):
+            return self.dialer.max_connections
         # If all members multiplex, the limit is for large and one-way requests.
         servers = sum(not member.multiplexes for member in self.members) or len(self.members)
-        return CALLS_PER_OWN_SERVER * servers if known and all(known) else 0
+        limit = CALLS_PER_OWN_SERVER * servers if known else self.dialer.max_connections
+        return limit + self._count_calls_at_leavers(multiplexed=False)
 
     def _most_calls(self) -> int:
         """Return the limit of calls in flight to a group in which some member multiplexes."""
         if not self.dialer.has_default_limit:
             return self.dialer.max_connections
         limit = CALLS_PER_MULTIPLEXING_SERVER * sum(bool(member.multiplexes) for member in self.members)
-        if any(member.multiplexes is False for member in self.members):
-            limit += self._most_plain_calls() or self.dialer.max_connections
-        return limit
+        if not limit or any(member.multiplexes is False for member in self.members):
+            limit += self._most_plain_calls()
+        return limit + self._count_calls_at_leavers(multiplexed=True)
 
     def note_multiplexing(self) -> None:
         """Raise the limit of calls in flight, because a member has agreed to multiplex."""

@@ -223,8 +223,8 @@ class NamedGroup(Group):
             self.subset.update(members)
             self._addresses.keep_only({member.uri.host for member in members})
             self._members_from = self._listed
-        for member in known.values():
-            member.retire()
+        if known:
+            self.retire(known.values())
 
 
 def _parse(text: str) -> tuple[str, URI] | None:

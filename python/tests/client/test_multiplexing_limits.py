@@ -13,6 +13,7 @@ from pyro_cluster._client._slots import Slots
 from pyro_cluster._io._blocking import BlockingRuntime
 from pyro_cluster._io._runtime import run
 from pyro_cluster.testing import LocalCluster
+from waiting import WAIT_TIMEOUT
 
 
 @pytest.fixture
@@ -58,17 +59,68 @@ class Stock(Service):
     def hold(self, value):
         return super().hold(value)
 
+    def read(self):
+        return super().read()
 
-@on_loop
-async def test_a_stock_member_gets_16_calls_and_the_others_go_to_a_member_that_multiplexes(site, shared_cluster):
-    ours, stock = site.serve(), Stock()
+
+def join_stock_member(site, nodes):
+    stock = Stock()
     daemon = site.enter_context(Pyro5.api.Daemon("127.0.0.1"))
     threading.Thread(target=daemon.requestLoop, daemon=True).start()
     site.callback(daemon.shutdown)
     site.callback(stock.release)
-    shared_cluster.run("ns", "join", site.name, str(daemon.register(stock)))
+    uri = str(daemon.register(stock))
+    nodes.run("ns", "join", site.name, uri)
+    site.callback(nodes.run, "ns", "leave", site.name, uri)
+    return stock
 
-    proxy = site.proxy()
+
+@on_loop
+async def test_hedges_of_multiplexed_calls_keep_the_limit_of_plain_connections(site, shared_cluster):
+    ours, stock = site.serve(), join_stock_member(site, shared_cluster)
+    proxy = site.connect().proxy(site.name, Service, hedge_after=0.05)
+    calls = start(proxy.read() for _ in range(70))
+    await until(lambda: len(ours.held) >= 70 - 16)
+    await asyncio.sleep(0.5)
+    assert 0 < len(stock.held) <= 16
+    assert len(set(ours.held)) == 1
+    ours.release()
+    stock.release()
+    await asyncio.gather(*calls)
+
+
+@pytest.mark.parametrize("multiplex", [True, False])
+@on_loop
+async def test_the_calls_at_a_draining_server_take_no_slots_from_its_successor(site, multiplex):
+    stopping, proxy = site.serve(drain_timeout=2 * WAIT_TIMEOUT), site.connect(multiplex=multiplex).proxy(site.name)
+    calls = start(proxy.hold(n) for n in range(64))
+    await until(lambda: len(stopping.held) == 64)
+    successor = site.serve()
+    (closing,) = start([asyncio.to_thread(site.servers[0].close)])
+    while len(await site.clusters[0].members(site.name)) > 1:
+        await asyncio.sleep(0.05)
+    await asyncio.sleep(0.3)  # The proxy hears of it a little later.
+    await site.clusters[0].proxy(site.name, timeout=20).note("new")
+    assert successor.notes == ["new"]
+    stopping.release()
+    assert await asyncio.gather(*calls) == list(range(64))
+    await closing
+
+
+@on_loop
+async def test_calls_of_a_missing_method_open_no_connections(site):
+    site.serve()
+    relay = site.relay()
+    proxy = site.proxy(relay.uri)
+    await proxy.port()
+    results = await asyncio.gather(*(proxy.missing() for _ in range(50)), return_exceptions=True)
+    assert {type(result) for result in results} == {AttributeError}
+    assert relay.count_connections() == 1
+
+
+@on_loop
+async def test_a_stock_member_gets_16_calls_and_the_others_go_to_a_member_that_multiplexes(site, shared_cluster):
+    ours, stock, proxy = site.serve(), join_stock_member(site, shared_cluster), site.proxy()
     calls = start(proxy.hold(n) for n in range(200))
     await assert_holds_exactly(200, ours, stock)
     assert 0 < len(stock.held) == len(set(stock.held)) <= 16
@@ -76,7 +128,6 @@ async def test_a_stock_member_gets_16_calls_and_the_others_go_to_a_member_that_m
     ours.release()
     stock.release()
     assert await asyncio.gather(*calls) == list(range(200))
-    shared_cluster.run("ns", "leave", site.name, str(daemon.uriFor(stock)))
 
 
 @on_loop

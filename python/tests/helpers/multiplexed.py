@@ -207,6 +207,9 @@ class Relay:
                     sink.sendall(piece)
             sink.shutdown(socket.SHUT_WR)
 
+    def count_connections(self):
+        return len(self._links)
+
     def hold_up(self):
         for _, _, flows in self._links:
             flows.clear()
