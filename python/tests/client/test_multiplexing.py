@@ -10,13 +10,14 @@ import uuid
 
 import pyro_cluster as pc
 import pytest
-from multiplexed import Site, on_loop, start, until
+from multiplexed import Site, on_loop, send_no_pings, start, until
 from Pyro5 import errors
 from Pyro5.api import current_context
 
 
 @pytest.fixture
-def site(shared_cluster):
+def site(shared_cluster, monkeypatch):
+    send_no_pings(monkeypatch)
     with Site(shared_cluster.address) as site:
         yield site
 
@@ -301,7 +302,8 @@ async def test_a_late_reply_reaches_no_other_call_even_if_numbers_run_out(site, 
 
 
 @on_loop
-async def test_after_an_unanswered_ping_new_calls_take_a_new_connection_and_old_ones_wait(site):
+async def test_after_an_unanswered_ping_new_calls_take_a_new_connection_and_old_ones_wait(site, monkeypatch):
+    monkeypatch.undo()
     service, relay = site.serve(), site.relay()
     cluster = site.connect()
     old = start(cluster.proxy(relay.uri).hold(n) for n in range(2))
@@ -319,7 +321,8 @@ async def test_after_an_unanswered_ping_new_calls_take_a_new_connection_and_old_
 
 
 @on_loop
-async def test_a_client_that_was_held_up_keeps_its_connection(site):
+async def test_a_client_that_was_held_up_keeps_its_connection(site, monkeypatch):
+    monkeypatch.undo()
     service, proxy = site.serve(), site.proxy()
     calls = start(proxy.hold(n) for n in range(2))
     await until(lambda: len(service.held) == 2)

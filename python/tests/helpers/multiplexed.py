@@ -164,6 +164,11 @@ def on_loop(test):
     return functools.wraps(test)(lambda site, **arguments: asyncio.run(run(site, **arguments)))
 
 
+def send_no_pings(monkeypatch):
+    """Keep a busy machine from causing a second connection, by answering a ping late."""
+    monkeypatch.setattr("pyro_cluster._client._lanes._PING_AFTER", WAIT_TIMEOUT)
+
+
 def start(awaitables):
     return [asyncio.ensure_future(each) for each in awaitables]
 
