@@ -29,6 +29,7 @@ CALLS_PER_MULTIPLEXING_SERVER = 1024
 _LEAST_SLOTS = 16
 
 _LONG_WAIT = 2.0  # seconds in the queue after which the default limit is worth a warning
+_MULTIPLEX_ADVICE = ", or connect with multiplex=True if they have release 0.10 or later"
 
 
 class Group:
@@ -179,7 +180,7 @@ class Group:
         log.warning(
             "a call of %s has waited %.1f s, because this client allows only %d calls in flight to that object. "
             "If its servers can take more, raise max_connections%s",
-            *(self.name, waited, limit, ", or connect with multiplex=True" if self._could_multiplex() else ""),
+            *(self.name, waited, limit, _MULTIPLEX_ADVICE if self._could_multiplex() else ""),
         )
 
     def _could_multiplex(self) -> bool:

@@ -100,7 +100,7 @@ class SharedSocket:
         except (OSError, ValueError):
             self.close()
             return True
-        return sent > 0 or not data
+        return sent > 0 or not data  # With gevent, a full SSLSocket returns 0 in place of raising.
 
     def _take_messages(self) -> bytes:
         messages = self.messages
