@@ -34,14 +34,13 @@ async def prepare_attempt(group: Group, call: Call, member: Member) -> Member | 
         return member
 
     slots.release(call)
-    slots.enqueue(call)
-    slots.resize()
+    if not slots.enqueue(call):
+        slots.resize()
     if slots.holds(call):
         return member
-    if call.attempts:  # A hedge must not wait, since the open attempt may be answered meanwhile.
-        slots.release(call)
-        return None
-    if alternative := _member_with_free_lane(group, call, member):
+    alternative = _member_with_free_lane(group, call, member)
+    is_hedge = bool(call.attempts)  # It must not wait, since the open attempt may be answered meanwhile.
+    if alternative or is_hedge:
         slots.release(call)
         return alternative
     with contextlib.suppress(Closed):  # The choice of the next member reports it, with the outcome so far.
@@ -89,14 +88,17 @@ async def _dial_for_all(group: Group, call: Call, member: Member) -> None:
 
 
 def _member_with_free_lane(group: Group, call: Call, plain: Member) -> Member | None:
-    """Return a member to which a first attempt can go at once, in place of waiting for a plain connection."""
+    """Return a member that the call has not asked, and that can take it without a plain connection."""
     has_session = call.session is not None and call.session.member is not None
     is_tied = has_session or call.key_hash is not None or not group.policy.spreads_calls
-    if is_tied or call.needs_plain or call.errors or call.waits:
+    if is_tied or call.needs_plain:
         return None
+    asked = {*call.waits, *(attempt.member for attempt in call.attempts)}
+    members = group.subset.members or group.members
     candidates = [
         member
-        for member in group.subset.members or group.members
+        for member in members
+        if member not in asked and member.location not in call.errors
         if member.multiplexes and member.is_healthy and member.is_as_near_as(plain) and member.has_free_lane()
     ]
     return group.policy.pick(candidates, call.name)

@@ -58,7 +58,7 @@ class SlowPath:
             ended = None
             try:
                 if member is not None and self._group.asks_to_multiplex:
-                    member = await prepare_attempt(self._group, call, member)
+                    member = await self._prepare(member)
                 if member is not None and (metadata := await self._send(member)):
                     return metadata if call.method.request == DESCRIBE else None
                 if call.attempts and (ended := await first_ended(call.attempts, call.check_every, waiting_since)):
@@ -89,6 +89,12 @@ class SlowPath:
         if self._retries is None:
             self._retries = Retries(self._group, self._call)
         return self._retries
+
+    async def _prepare(self, chosen: Member) -> Member | None:
+        member = await prepare_attempt(self._group, self._call, chosen)
+        if self._retries is not None and self._is_hedge_for_slowness(chosen):
+            self._retries.hedge = member
+        return member
 
     async def _send(self, member: Member) -> Metadata | None:
         """Add an attempt to the call. If it needs no reply, return the member's metadata instead."""

@@ -90,21 +90,38 @@ async def test_hedges_of_multiplexed_calls_keep_the_limit_of_plain_connections(s
     await asyncio.gather(*calls)
 
 
-@pytest.mark.parametrize("multiplex", [True, False])
 @on_loop
-async def test_the_calls_at_a_draining_server_take_no_slots_from_its_successor(site, multiplex):
+async def test_a_hedge_that_gets_no_plain_connection_goes_to_a_member_that_multiplexes(site, shared_cluster):
+    ours, stock = [site.serve(), site.serve()], join_stock_member(site, shared_cluster)
+    cluster = site.connect()
+    calls = start(cluster.proxy(site.name).hold(n) for n in range(100))
+    await assert_holds_exactly(100, *ours, stock)
+    assert len(stock.held) == 16  # It now looks less busy than the others, but can take no further call.
+
+    calls += start([cluster.proxy(site.name, Service, hedge_after=0.05).read()])
+    await assert_holds_exactly(102, *ours, stock)
+    for service in *ours, stock:
+        service.release()
+    await asyncio.gather(*calls)
+    assert [len(set(service.held)) for service in ours] == [1, 1]
+
+
+@pytest.mark.parametrize(("multiplex", "size"), [(True, 1), (True, 70_000), (False, 1)])
+@on_loop
+async def test_the_calls_at_a_draining_server_take_no_slots_from_its_successor(site, multiplex, size):
     stopping, proxy = site.serve(drain_timeout=2 * WAIT_TIMEOUT), site.connect(multiplex=multiplex).proxy(site.name)
-    calls = start(proxy.hold(n) for n in range(64))
+    value = "x" * size
+    calls = start(proxy.hold(value) for _ in range(64))
     await until(lambda: len(stopping.held) == 64)
     successor = site.serve()
     (closing,) = start([asyncio.to_thread(site.servers[0].close)])
     while len(await site.clusters[0].members(site.name)) > 1:
         await asyncio.sleep(0.05)
     await asyncio.sleep(0.3)  # The proxy hears of it a little later.
-    await site.clusters[0].proxy(site.name, timeout=20).note("new")
-    assert successor.notes == ["new"]
+    await site.clusters[0].proxy(site.name, timeout=20).note(value)
+    assert successor.notes == [value]
     stopping.release()
-    assert await asyncio.gather(*calls) == list(range(64))
+    assert await asyncio.gather(*calls) == [value] * 64
     await closing
 
 
