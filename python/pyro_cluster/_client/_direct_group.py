@@ -27,8 +27,8 @@ class DirectGroup(Group):
             member.fallback = endpoint in fallback
             members.append(member)
         self.members = members
-        for member in known.values():
-            member.retire()
+        if known:
+            self.retire(known.values())
 
 
 class NodeGroup(DirectGroup):

@@ -83,20 +83,26 @@ class Group:
     def _list_leavers(self) -> list[Member]:
         return [member for reference in self._leavers if (member := reference()) is not None]
 
-    def _count_calls_at_leavers(self, multiplexed: bool) -> int:
-        """These calls come on top of the limits, or a draining server would keep all calls from its successor."""
-        ours = (each for each in self._list_leavers() if each.metadata is not None and each.metadata.is_own_server)
-        return sum(len(member.calls) for member in ours if bool(member.multiplexes) == multiplexed)
+    def _own_leavers(self) -> list[Member]:
+        """Their calls come on top of the limits, or a draining server would keep all calls from its successor."""
+        return [each for each in self._list_leavers() if each.metadata is not None and each.metadata.is_own_server]
 
-    def _most_plain_calls(self) -> int:
+    def _has_stock_member(self) -> bool:
+        return any(each.metadata is not None and not each.metadata.is_own_server for each in self.members)
+
+    def _plain_limit_of_members(self) -> int:
         """Return the limit for plain connections. It stays low until a handshake has shown what the servers are."""
-        known = [member.metadata.is_own_server for member in self.members if member.metadata is not None]
-        if not all(known):
+        if self._has_stock_member() or all(member.metadata is None for member in self.members):
             return self.dialer.max_connections
         # If all members multiplex, the limit is for large and one-way requests.
         servers = sum(not member.multiplexes for member in self.members) or len(self.members)
-        limit = CALLS_PER_OWN_SERVER * servers if known else self.dialer.max_connections
-        return limit + self._count_calls_at_leavers(multiplexed=False)
+        return CALLS_PER_OWN_SERVER * servers
+
+    def _most_plain_calls(self) -> int:
+        leavers = self._own_leavers()
+        if not leavers or self._has_stock_member():
+            return self._plain_limit_of_members()
+        return self._plain_limit_of_members() + sum(map(_count_plain_calls, leavers))
 
     def _most_calls(self) -> int:
         """Return the limit of calls in flight to a group in which some member multiplexes."""
@@ -104,8 +110,8 @@ class Group:
             return self.dialer.max_connections
         limit = CALLS_PER_MULTIPLEXING_SERVER * sum(bool(member.multiplexes) for member in self.members)
         if not limit or any(member.multiplexes is False for member in self.members):
-            limit += self._most_plain_calls()
-        return limit + self._count_calls_at_leavers(multiplexed=True)
+            limit += self._plain_limit_of_members()
+        return limit + sum(len(member.calls) for member in self._own_leavers())
 
     def note_multiplexing(self) -> None:
         """Raise the limit of calls in flight, because a member has agreed to multiplex."""
@@ -189,3 +195,9 @@ class Group:
             return False
         known = (member.metadata for member in self.members if member.metadata is not None)
         return any(metadata.is_package and not metadata.offers_pushback for metadata in known)
+
+
+def _count_plain_calls(member: Member) -> int:
+    if not member.multiplexes:
+        return len(member.calls)
+    return sum(isinstance(call, Call) and call.needs_plain for call in member.calls)
