@@ -169,7 +169,7 @@ async def test_a_reply_that_cannot_be_built_fails_only_its_call(site, method):
     await until(lambda: service.held)
     with pytest.raises(pc.OutcomeUnknown, match="cannot answer"):
         await getattr(proxy, method)()
-    assert [await proxy.port()] == service.held
+    assert not neighbour.done()
     service.release()
     assert await neighbour == "done"
 

@@ -19,14 +19,14 @@ def site(shared_cluster):
 
 
 @contextlib.contextmanager
-def interrupt_after(function, times=1):
-    """Raise KeyboardInterrupt in this thread when a method of a socket has returned that often, as a signal would."""
+def interrupt_after_second_read(own_port):
+    """Raise KeyboardInterrupt in this thread, where a signal that arrives during the read of a socket is handled."""
     returns = []
 
     def profile(frame, event, callee):
-        if event == "c_return" and callee.__name__ == function:
+        if event == "c_return" and callee.__name__ == "recv_into" and callee.__self__.getsockname()[1] == own_port:
             returns.append(None)
-            if len(returns) == times:
+            if len(returns) == 2:
                 raise KeyboardInterrupt
 
     sys.setprofile(profile)
@@ -53,10 +53,10 @@ def test_an_interrupted_read_ends_the_connection_and_splices_no_replies(site):
         return await method(*args)
 
     with contextlib.closing(asyncio.new_event_loop()) as loop:
-        loop.run_until_complete(call(proxy.port))
+        own_port = loop.run_until_complete(call(proxy.port))
         calls = {letter: loop.create_task(call(proxy.letters, letter)) for letter in "abcd"}
         loop.call_soon(loop.call_soon, time.sleep, 0.2)  # The replies queue up meanwhile.
-        with interrupt_after("recv_into", times=2):
+        with interrupt_after_second_read(own_port):
             loop.run_until_complete(asyncio.wait(calls.values()))
         loop.run_until_complete(asyncio.wait(calls.values()))
         loop.run_until_complete(site.clusters[0].close())
