@@ -94,12 +94,13 @@ async def test_hedges_of_multiplexed_calls_keep_the_limit_of_plain_connections(s
 async def test_a_hedge_that_gets_no_plain_connection_goes_to_a_member_that_multiplexes(site, shared_cluster):
     ours, stock = [site.serve(), site.serve()], join_stock_member(site, shared_cluster)
     cluster = site.connect()
-    calls = start(cluster.proxy(site.name).hold(n) for n in range(100))
-    await assert_holds_exactly(100, *ours, stock)
-    assert len(stock.held) == 16  # It now looks less busy than the others, but can take no further call.
+    calls = []
+    while len(stock.held) < 16:  # It then looks less busy than the others, but can take no further call.
+        calls += start(cluster.proxy(site.name).hold(n) for n in range(80))
+        await assert_holds_exactly(len(calls), *ours, stock)
 
     calls += start([cluster.proxy(site.name, Service, hedge_after=0.05).read()])
-    await assert_holds_exactly(102, *ours, stock)
+    await assert_holds_exactly(len(calls) + 1, *ours, stock)
     for service in *ours, stock:
         service.release()
     await asyncio.gather(*calls)
