@@ -34,8 +34,8 @@ async def prepare_attempt(group: Group, call: Call, member: Member) -> Member | 
         return member
 
     slots.release(call)
-    if not slots.enqueue(call):
-        slots.resize()
+    slots.enqueue(call)
+    slots.resize()  # This also lowers the limit, as when a stock server has joined.
     if slots.holds(call):
         return member
     alternative = _member_with_free_lane(group, call, member)
