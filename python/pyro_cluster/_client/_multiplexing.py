@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import copy
 import time
+from collections.abc import Collection
 
 from .._errors import Closed
 from .._io._runtime import is_deadline
@@ -15,8 +16,11 @@ from ._member import TRANSPORT_ERRORS, Member, SharedDial
 from ._outcome import Failed
 
 
-async def prepare_attempt(group: Group, call: Call, member: Member) -> Member | None:
-    """Return the member that gets the attempt, or None if the call must choose again. Raises Failed."""
+async def prepare_attempt(group: Group, call: Call, member: Member, unfit: Collection[Member]) -> Member | None:
+    """Return the member that gets the attempt, or None if the call must choose again. Raises Failed.
+
+    If the member needs a plain connection and none is free, the attempt may go to another one that is not ``unfit``.
+    """
     may_get_lane = member.multiplexes is not False and not call.needs_plain
     if may_get_lane and not member.has_free_lane():
         has_dialled = await _connect(group, call, member)
@@ -38,7 +42,7 @@ async def prepare_attempt(group: Group, call: Call, member: Member) -> Member | 
     slots.resize()  # This also lowers the limit, as when a stock server has joined.
     if slots.holds(call):
         return member
-    alternative = _member_with_free_lane(group, call, member)
+    alternative = _member_with_free_lane(group, call, member, unfit)
     is_hedge = bool(call.attempts)  # It must not wait, since the open attempt may be answered meanwhile.
     if alternative or is_hedge:
         slots.release(call)
@@ -87,18 +91,16 @@ async def _dial_for_all(group: Group, call: Call, member: Member) -> None:
         member.release(connection)
 
 
-def _member_with_free_lane(group: Group, call: Call, plain: Member) -> Member | None:
-    """Return a member that the call has not asked, and that can take it without a plain connection."""
+def _member_with_free_lane(group: Group, call: Call, plain: Member, unfit: Collection[Member]) -> Member | None:
+    """Return a member that can take the attempt without a plain connection."""
     has_session = call.session is not None and call.session.member is not None
     is_tied = has_session or call.key_hash is not None or not group.policy.spreads_calls
-    if is_tied or call.needs_plain:
+    if is_tied or call.needs_plain or call.waits:
         return None
-    asked = {*call.waits, *(attempt.member for attempt in call.attempts)}
-    members = group.subset.members or group.members
+    members = [member for member in group.subset.members or group.members if member not in unfit]
     candidates = [
         member
         for member in members
-        if member not in asked and member.location not in call.errors
         if member.multiplexes and member.is_healthy and member.is_as_near_as(plain) and member.has_free_lane()
     ]
     return group.policy.pick(candidates, call.name)

@@ -146,6 +146,16 @@ class Retries:
         self._chosen_at = time.monotonic()
         return member
 
+    def unfit_members(self) -> set[Member]:
+        """Return the members that must not get the next attempt in place of the chosen one."""
+        unfit = {*self._tried, *self._declines.members}
+        if attempts := self._call.attempts:
+            now = time.monotonic()
+            unfit.update(attempt.member for attempt in attempts)
+            if self.hedge is None:
+                unfit.update(member for member in self._group.members if self._is_hardly_quicker(member, now))
+        return unfit
+
     async def _choose(self) -> Member | None:
         group, call = self._group, self._call
         while not group.runtime.closed:

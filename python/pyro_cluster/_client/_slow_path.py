@@ -91,7 +91,8 @@ class SlowPath:
         return self._retries
 
     async def _prepare(self, chosen: Member) -> Member | None:
-        member = await prepare_attempt(self._group, self._call, chosen)
+        unfit = self._retries.unfit_members() if self._retries is not None else ()
+        member = await prepare_attempt(self._group, self._call, chosen, unfit)
         if self._retries is not None and self._is_hedge_for_slowness(chosen):
             self._retries.hedge = member
         return member
