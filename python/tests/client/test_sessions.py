@@ -68,7 +68,7 @@ def test_a_block_outlasts_the_membership_of_its_server(cluster):
 def test_a_block_waits_for_a_busy_server(block, monkeypatch, trust):
     proxy, own, other = block
     set_keepalive_timeout(monkeypatch, BOUND)
-    monkeypatch.setattr("pyro_cluster._client._connection._TRUST_IDLE", trust)
+    monkeypatch.setattr("pyro_cluster._client._connection.TRUST_IDLE", trust)
     freeze(own, proxy)
     threading.Timer(1.3, own.proceed.set).start()
     assert (proxy.change(), other.runs) == (2, [])
