@@ -51,7 +51,8 @@ class MultiplexedConnection(Connection):
         self._ping_timeout = ping_timeout
         self._lent: set[Lane] = set()
         self._idle: list[Lane] = []
-        self._free_numbers = list(range(MAX_LANES, _KEEPALIVE, -1))
+        self._highest_number = _KEEPALIVE  # of all lanes so far
+        self._free_numbers: list[int] = []  # those of closed lanes
         # The numbers whose replies are due, each with the stream that waits. That is None if the caller has given up.
         self._awaited: dict[int, _LaneStream | None] = {}
         self._unsent: list[bytes] = []
@@ -68,7 +69,7 @@ class MultiplexedConnection(Connection):
         """Report whether it takes new calls."""
         expects_bytes = self._awaited or self._missing
         needs_check = not (self.is_closed or expects_bytes or now - self._heard_at < JUST_USED)
-        is_out_of_numbers = not (self._idle or self._free_numbers)
+        is_out_of_numbers = not (self._idle or self._free_numbers) and self._highest_number >= MAX_LANES
         if is_out_of_numbers or (needs_check and not self.stream.is_quiet()):
             self.close()
         return not self.is_closed
@@ -77,11 +78,17 @@ class MultiplexedConnection(Connection):
         """Return a lane, which must be closed or given back. Return None if new calls need another connection."""
         if not self.is_usable(now):
             return None
-        lane = self._idle.pop() if self._idle else Lane(self, self._free_numbers.pop())
+        lane = self._idle.pop() if self._idle else Lane(self, self._take_number())
         self._lent.add(lane)
         lane.trusted_until = self._heard_at + TRUST_IDLE
         self.idle_since = now
         return lane
+
+    def _take_number(self) -> int:
+        if self._free_numbers:
+            return self._free_numbers.pop()
+        self._highest_number += 1
+        return self._highest_number
 
     def take_back(self, lane: Lane) -> None:
         """Take back a lane that has no call in flight."""
@@ -219,7 +226,7 @@ class MultiplexedConnection(Connection):
     def _check_silence(self) -> None:
         """Ping a silent server. If that is not answered, a firewall may have dropped the connection.
 
-        The calls in flight keep waiting even then, since a method may only hold the server's GIL.
+        The calls in flight keep waiting even then, because the server may just be busy in a method that holds the GIL.
         """
         self._keepalive = None
         if self.is_closed or not self._awaited:
