@@ -47,7 +47,7 @@ class Group:
         self.dialer = dialer
         self.policy = policy
         self.members: list[Member] = []  # The list is replaced, and never changed in place.
-        self._leavers: list[weakref.ref[Member]] = []  # former members, which may still have calls in flight
+        self._former_members: list[weakref.ref[Member]] = []  # They may still have calls in flight.
         self.metadata: Metadata | None = None  # the metadata of the member that was called last
         self.serializer_id: int = dialer.serializer.serializer_id
         self.runtime = dialer.runtime
@@ -75,17 +75,21 @@ class Group:
 
     def retire(self, members: Collection[Member]) -> None:
         """Let members go that are no longer listed. Their calls may go on for as long as they drain."""
-        still_busy = [each for each in self._list_leavers() if each.calls]
-        self._leavers = [weakref.ref(each) for each in (*still_busy, *members)]
+        still_busy = [each for each in self._list_former_members() if each.calls]
+        self._former_members = [weakref.ref(each) for each in (*still_busy, *members)]
         for member in members:
             member.retire()
 
-    def _list_leavers(self) -> list[Member]:
-        return [member for reference in self._leavers if (member := reference()) is not None]
+    def _list_former_members(self) -> list[Member]:
+        return [member for reference in self._former_members if (member := reference()) is not None]
 
-    def _own_leavers(self) -> list[Member]:
-        """Their calls come on top of the limits, or a draining server would keep all calls from its successor."""
-        return [each for each in self._list_leavers() if each.metadata is not None and each.metadata.is_own_server]
+    def _list_own_former_members(self) -> list[Member]:
+        """Return the former members that are servers of this project.
+
+        Their calls are added to the limits. Otherwise a draining server could keep all calls from its successor.
+        """
+        former = self._list_former_members()
+        return [each for each in former if each.metadata is not None and each.metadata.is_own_server]
 
     def _has_stock_member(self) -> bool:
         return any(each.metadata is not None and not each.metadata.is_own_server for each in self.members)
@@ -99,10 +103,10 @@ class Group:
         return CALLS_PER_OWN_SERVER * servers
 
     def _most_plain_calls(self) -> int:
-        leavers = self._own_leavers()
-        if not leavers or self._has_stock_member():
+        former = self._list_own_former_members()
+        if not former or self._has_stock_member():
             return self._plain_limit_of_members()
-        return self._plain_limit_of_members() + sum(map(_count_plain_calls, leavers))
+        return self._plain_limit_of_members() + sum(map(_count_plain_calls, former))
 
     def _most_calls(self) -> int:
         """Return the limit of calls in flight to a group in which some member multiplexes."""
@@ -111,7 +115,7 @@ class Group:
         limit = CALLS_PER_MULTIPLEXING_SERVER * sum(bool(member.multiplexes) for member in self.members)
         if not limit or any(member.multiplexes is False for member in self.members):
             limit += self._plain_limit_of_members()
-        return limit + sum(len(member.calls) for member in self._own_leavers())
+        return limit + sum(len(member.calls) for member in self._list_own_former_members())
 
     def note_multiplexing(self) -> None:
         """Raise the limit of calls in flight, because a member has agreed to multiplex."""
