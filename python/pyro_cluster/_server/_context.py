@@ -49,6 +49,7 @@ class CallInfo:
         "_has_ended",
         "_id",
         "_identity",
+        "_is_stream",
         "_may_push_back",
         "_member",
         "_notes",
@@ -66,6 +67,7 @@ class CallInfo:
         self._began, self._deadline, self._id, self._suffix = began, deadline, id, suffix
         self._member: str | None = UNKNOWN  # the method name in the statistics; None if the call is not counted
         self._permitted = self._reads = self._may_push_back = self._has_ended = False
+        self._is_stream = False  # whether its result is an iterator that the client can read
         self._encoder: Encoder | None = None  # None if the call gets no reply
         self._events: CallEvents | None = None  # set when a replicated object runs the call
         self._notes: Notes | None = None  # metadata that the request carries beside its plain arguments

@@ -45,7 +45,7 @@ from ._failures import (
     unavailable,
 )
 from ._guard import Guard
-from ._iterators import Iterators
+from ._iterators import Iterators, Stream
 from ._lane import Lane
 from ._request import enter, part_of
 from ._runner import frozen
@@ -55,6 +55,7 @@ log = logging.getLogger("pyro_cluster.serve")
 
 MAX_ONEWAY = 1000
 _REFUSED = "refused the call: "  # By this, the nodes tell a refusal from an application's own class named Unavailable.
+_NEXT_ITEM = "get_next_stream_item"
 _LOG_INTERVAL = 10.0  # seconds between two tracebacks of one method and class of exception
 
 
@@ -119,7 +120,7 @@ class Dispatcher:
         self.latest_error = 0.0, ""  # monotonic time and text
         self.guard = guard
         self.cancels_abandoned, self._is_replicated = cancel_abandoned, replicated
-        self.iterators = Iterators(self._log, guard)
+        self.iterators = Iterators(self._log, self._end_stream, guard)
         self.name, self.interface, self._run = name, interface, run
         self._run_atomic = run_atomic if interface.atomic else None
         self.is_typed = bool(interface.signatures)
@@ -141,7 +142,7 @@ class Dispatcher:
                 "registered": lambda: list(self._builtins),
                 "info": lambda: f"{core.DAEMON_NAME} of pyro-cluster, serving {name}",
                 "get_metadata": lambda objectId, details=False: self.metadata(objectId, details),
-                "get_next_stream_item": self.iterators.next,
+                _NEXT_ITEM: self.iterators.next,
                 "close_stream": lambda streamId: self.iterators.close(streamId, by_request=True),
             },
             name: extra,
@@ -249,6 +250,8 @@ class Dispatcher:
                 annotations = {**own, **annotations}
             return reply_to(request, encoded.payload, annotations, request.flags & protocol.FLAGS_BATCH)
         except Exception as error:
+            if member == _NEXT_ITEM:
+                self.iterators.note_unsent_item(connection)
             self._log(member, error)
             raise
 
@@ -397,7 +400,9 @@ class Dispatcher:
 
     def count(self, call: CallInfo, outcome: str, received: int, sent: int, caller: Caller) -> None:
         call._has_ended = True
-        if call._member is not None:
+        if call._is_stream:
+            STATS.count_bytes(self.name, str(call._member), received, sent)
+        elif call._member is not None:
             seconds = time.monotonic() - call._began
             may_be_abandoned = outcome != OK or seconds > SLOW  # asking the connection costs a system call
             if call._permitted:  # denials and unknown methods say nothing about this member
@@ -406,6 +411,11 @@ class Dispatcher:
                 else:
                     self.totals.count(outcome, seconds, call._began + seconds > call._deadline)
             STATS.count_call(self.name, call._member, outcome, seconds, received, sent)
+
+    def _end_stream(self, stream: Stream) -> None:
+        outcome = EXCEPTION if stream.has_failed else OK
+        self.totals.count(outcome, stream.opening_seconds, stream.was_opened_late)
+        STATS.count_call(self.name, str(stream.call._member), outcome, stream.opening_seconds, received=0, sent=0)
 
     def _batch(
         self,

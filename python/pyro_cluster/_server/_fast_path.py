@@ -131,7 +131,7 @@ class FastPath:
 
             ended = time.monotonic()
             seconds = ended - call._began
-            if outcome is OK and seconds <= SLOW and ended <= call._deadline:
+            if outcome is OK and seconds <= SLOW and ended <= call._deadline and not call._is_stream:
                 call._has_ended = True
                 STATS.count_later(dispatcher.totals, target, member, seconds, len(received), len(reply))
             else:

@@ -16,7 +16,7 @@ from Pyro5.callcontext import current_context
 
 from ._connection import Connection
 from ._containment import contain
-from ._context import CURRENT
+from ._context import CURRENT, CallInfo
 from ._guard import Guard
 from ._reactor import REACTOR
 from ._resumption import AnsweredCall, Resumed
@@ -26,27 +26,47 @@ _EXPIRY_INTERVAL = 1.0
 
 
 @dataclass
+class Stream:
+    """What is counted of an iterator when it ends."""
+
+    call: CallInfo
+    opening_seconds: float
+    was_opened_late: bool
+    has_failed: bool = False
+
+
+@dataclass
 class _Open:
     items: Iterator[Any]
+    stream: Stream
     # All steps run in the call's context, so that a generator can reset the variables that it has set.
     context: contextvars.Context
     answered: AnsweredCall
     reader: Connection | None
     expires: float
     lingers_until: float = math.inf
+    has_ended: bool = False
 
 
 class Iterators:
-    """The open iterators of a server. They obey Pyro5's ``ITER_STREAM_LIFETIME`` and ``ITER_STREAM_LINGER``."""
+    """The open iterators of a server. They obey Pyro5's ``ITER_STREAM_LIFETIME`` and ``ITER_STREAM_LINGER``.
 
-    def __init__(self, on_error: Callable[[str, Exception], None], guard: Guard | None = None) -> None:
-        self._on_error, self._guard = on_error, guard
+    ``on_end`` is called once for each iterator, after its last step and its cleanup.
+    """
+
+    def __init__(
+        self, on_error: Callable[[str, Exception], None], on_end: Callable[[Stream], None], guard: Guard | None = None
+    ) -> None:
+        self._on_error, self._on_end, self._guard = on_error, on_end, guard
         self._open: dict[str, _Open] = {}
 
     def add(self, items: Iterator[Any], reader: Connection, context: contextvars.Context) -> str:
         key, lifetime = str(uuid.uuid4()), config.ITER_STREAM_LIFETIME
-        expires = time.monotonic() + lifetime if lifetime > 0 else math.inf
-        self._open[key] = _Open(items, context, AnsweredCall(context[CURRENT]), reader, expires)
+        call, now = context[CURRENT], time.monotonic()
+        expires = now + lifetime if lifetime > 0 else math.inf
+        stream = Stream(call, opening_seconds=now - call._began, was_opened_late=now > call._deadline)
+        self._open[key] = _Open(items, stream, context, AnsweredCall(call), reader, expires)
+        call._is_stream = True
         reader.latest_iterator = key
         REACTOR.call_later(_EXPIRY_INTERVAL, self._expire)
         return key
@@ -67,16 +87,34 @@ class Iterators:
                 return entry.context.run(contain, next, entry.items)
         except Exception as error:
             if not isinstance(error, StopIteration | ReaderGone):
-                step._member, step._permitted = call._member, True  # counts as an exception of the method
+                entry.stream.has_failed = True
                 self._on_error(str(call._member), error)
-            self.close(streamId, by_request=True)
+            self._open.pop(streamId, None)
             raise
+        finally:
+            if streamId not in self._open:  # It has just ended, or another thread has closed it during this step.
+                self._end(entry, by_request=True)
+
+    def note_unsent_item(self, reader: Connection) -> None:
+        """Count an iterator as failed, because its latest item could not be encoded."""
+        if entry := self._open.get(reader.latest_iterator):
+            entry.stream.has_failed = True
 
     def close(self, streamId: str, by_request: bool = False) -> None:
         """Drop the iterator. That runs the cleanup code of a generator, which may block."""
         if entry := self._open.pop(streamId, None):
-            with Resumed(entry.answered, by_request), contextlib.suppress(RuntimeError):  # a step is in progress
-                entry.context.run(setattr, entry, "items", iter(()))
+            self._end(entry, by_request)
+
+    def _end(self, entry: _Open, by_request: bool) -> None:
+        # Only one thread at a time can enter a context. So this raises during a step, whose thread then repeats it.
+        with Resumed(entry.answered, by_request), contextlib.suppress(RuntimeError):
+            entry.context.run(self._drop, entry)
+
+    def _drop(self, entry: _Open) -> None:
+        if not entry.has_ended:
+            entry.has_ended = True
+            entry.items = iter(())
+            self._on_end(entry.stream)
 
     def close_all(self) -> None:
         REACTOR.cancel(self._expire)

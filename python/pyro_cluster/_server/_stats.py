@@ -83,6 +83,13 @@ class Stats:
         with self.lock:
             self.methods[name, method].count(outcome, seconds, received, sent)
 
+    def count_bytes(self, name: str, method: str, received: int, sent: int) -> None:
+        """Count the messages of a call that has opened a stream. The call itself is counted when the stream ends."""
+        with self.lock:
+            stats = self.methods[name, method]
+            stats.received += received
+            stats.sent += sent
+
     def count_later(self, *call: Any) -> None:
         """Buffer a quick, successful call for counting: its totals, object, method, seconds, bytes in and bytes out.
 
