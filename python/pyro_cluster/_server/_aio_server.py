@@ -6,9 +6,9 @@ import asyncio
 import contextlib
 import ssl
 import sys
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from concurrent.futures import Future, ThreadPoolExecutor
-from typing import Literal
+from typing import Any, Literal
 
 from .._client import _aio_cluster, _cluster
 from .._client._shared_cluster import shared_cluster
@@ -91,6 +91,7 @@ class Server:
         tolerate: Iterable[type] = (),
         client_cert: Literal["required", "optional"] | None = None,
         member: str | None = None,
+        max_concurrency_of: Mapping[Any, int | None] | None = None,
     ) -> None:
         self.name = name
         self._cluster = cluster

@@ -23,7 +23,7 @@ _MIN_REVIEW_INTERVAL = 1.0  # seconds
 _TOO_LATE = "the call would not finish before its deadline"
 
 _Running = list[tuple[float, Estimate]]
-"""For each running call, the seconds that it has run, and the estimate for its method."""
+"""For each place that is taken, the seconds since it was taken, and the estimate for its method."""
 _Backlog = list[tuple[int, Estimate]]
 """For each method in the queue, the number of its calls, and its estimate."""
 
@@ -46,8 +46,8 @@ class ShuttingDown(Overloaded):
 class Pushback(Overloaded):
     """No worker is free, and the client has asked to try other members first."""
 
-    def __init__(self, wait: float, step: float, runs_same_method: bool) -> None:
-        super().__init__("the server is at max_concurrency")
+    def __init__(self, wait: float, step: float, runs_same_method: bool, option: str = "max_concurrency") -> None:
+        super().__init__(f"the server is at {option}")
         self.wait = wait
         """Seconds that the call would probably have waited."""
         self.step = step
@@ -96,18 +96,33 @@ class _Deadlines:
 
 
 class Capacity:
-    """Runs up to ``limit`` calls at a time. Others wait in order, for as long as they could still finish in time."""
+    """Runs up to ``limit`` calls at a time. Others wait in order, for as long as they could still finish in time.
 
-    def __init__(self, limit: int | None, max_abandoned: int = MAX_ABANDONED) -> None:
+    ``option`` names the limit in errors. With ``covers_streams``, a call that returns a stream keeps its place.
+    """
+
+    def __init__(
+        self,
+        limit: int | None,
+        max_abandoned: int = MAX_ABANDONED,
+        option: str = "max_concurrency",
+        covers_streams: bool = False,
+    ) -> None:
         self.limit, self._max_abandoned = limit, max_abandoned
+        self._option = option
+        self.covers_streams = covers_streams
         self._lock = threading.Lock()
         self._free = limit or 0
         self._queue = collections.deque[_Waiter]()
         self._closed = False
-        self._finished = 0  # the number of calls that have ended
+        self._finished = 0  # the number of calls and streams that have freed their place
         self._running: dict[CallInfo, float] = {}  # The value is when the call got its worker, or 0 without a limit.
+        self._streams: dict[CallInfo, float] = {}  # like _running, for the calls whose streams are open
         self._deadlines = _Deadlines()
+        # A deadline covers only the opening of a stream, but the next call must wait for its end. So there are two
+        # estimates: how long a call takes until its reply, and how long it keeps its place.
         self._admission = Admission()
+        self._occupancy = Admission() if covers_streams else self._admission
 
     def acquire(self, call: CallInfo, caller: Caller, mid_batch: bool = False) -> None:
         """Take a worker, or raise Overloaded. A call without a deadline waits until a hang-up or ``close``."""
@@ -142,12 +157,35 @@ class Capacity:
             return
         with self._lock:
             now = time.monotonic()
-            self._admission.observe(call._member, now - self._running.pop(call), now)
+            seconds = now - self._running.pop(call)
+            self._admission.observe(call._member, seconds, now)
+            if self.covers_streams:
+                self._occupancy.observe(call._member, seconds, now)
+            self._finished += 1
+            self._pass_turn(now)
+
+    def keep_for_stream(self, call: CallInfo) -> None:
+        """End a call like ``release``, but keep its place until ``release_stream``."""
+        if not self._deadlines.unsorted.pop(call, False):
+            self._deadlines.remove_sorted(call)
+        with self._lock:
+            now = time.monotonic()
+            began = self._streams[call] = self._running.pop(call)
+            self._admission.observe(call._member, now - began, now)
+
+    def release_stream(self, call: CallInfo) -> None:
+        with self._lock:
+            now = time.monotonic()
+            self._occupancy.observe(call._member, now - self._streams.pop(call), now)
             self._finished += 1
             self._pass_turn(now)
 
     def running(self) -> list[CallInfo]:
         return list(self._running.copy())
+
+    def queued(self) -> list[CallInfo]:
+        with self._lock:
+            return [waiter.call for waiter in self._queue]
 
     def drain(self) -> None:
         """Refuse the waiting calls that can go to another member. Clients that send a deadline also fail over."""
@@ -203,8 +241,9 @@ class Capacity:
         assert self.limit is not None
         budget = call._deadline - now
         queued = collections.Counter(waiter.call._member for waiter in self._queue)
-        backlog = [(count, self._admission.estimate(method, now)) for method, count in queued.items()]
-        running = [(now - began, self._admission.estimate(each._member, now)) for each, began in self._running.items()]
+        backlog = [(count, self._occupancy.estimate(method, now)) for method, count in queued.items()]
+        holders = self._running | self._streams
+        running = [(now - began, self._occupancy.estimate(each._member, now)) for each, began in holders.items()]
 
         if call._may_push_back:
             wait = _probable_wait(running, backlog, self.limit)
@@ -212,9 +251,9 @@ class Capacity:
             # pushback would cost the members more time than the calls themselves.
             is_saturated = len(self._queue) >= self.limit and all(estimate.mean for _, estimate in backlog + running)
             if not (is_saturated and wait < min(_SHORT_WAIT, margin_of(budget))):
-                step = self._admission.estimate(call._member, now).mean / self.limit
-                methods = {each._member for each in self._running} | queued.keys()
-                raise Pushback(wait, step, runs_same_method=methods == {call._member})
+                step = self._occupancy.estimate(call._member, now).mean / self.limit
+                methods = {each._member for each in holders} | queued.keys()
+                raise Pushback(wait, step, runs_same_method=methods == {call._member}, option=self._option)
 
         # Refusing at once leaves the client time for another member. Best-case estimates are used, so that no call is
         # refused which could have finished in time.
@@ -239,7 +278,7 @@ class Capacity:
         stalled_at = max(waiter.arrived + stall_timeout, self._latest_expected_end(now))
         if now >= stalled_at:
             waited = now - waiter.arrived
-            self._refuse(waiter, Stalled(f"the server is at max_concurrency, and no call has ended for {waited:.3g} s"))
+            self._refuse(waiter, Stalled(f"the server is at {self._option}, and no call has ended for {waited:.3g} s"))
             return now
         return min(latest_start, stalled_at)
 
@@ -248,7 +287,8 @@ class Capacity:
 
     def _latest_expected_end(self, now: float) -> float:
         """Return the time after which all running calls count as stuck, judging by their methods' longest runs."""
-        ends = (began + self._admission.estimate(call._member, now).longest for call, began in self._running.items())
+        holders = self._running | self._streams
+        ends = (began + self._occupancy.estimate(call._member, now).longest for call, began in holders.items())
         return max(ends, default=now) + _MIN_STALLED_WAIT
 
     def _pass_turn(self, now: float) -> None:

@@ -121,13 +121,15 @@ class Daemon:
         """Refuse new calls, and report whether all calls and iterators ended before the deadline."""
         self._wait_until_quiet(min(deadline, time.monotonic() + _GRACE))
         self._stop_accepting()
-        self._dispatcher.capacity.drain()
+        for capacity in self._dispatcher.capacities:
+            capacity.drain()
         return self._wait_until_quiet(deadline)
 
     def close(self) -> None:
         try:
             self._stop_accepting()
-            if self._dispatcher.capacity.close():
+            had_waiting_calls = [capacity.close() for capacity in self._dispatcher.capacities]
+            if any(had_waiting_calls):
                 time.sleep(_QUIET)  # Give the refusals time to be sent.
             self._iterators.close_all()  # first, so that generators clean up in this thread, before the process exits
         finally:
@@ -345,7 +347,7 @@ class Daemon:
             annotations[_annotations.CALL_ID] = b""
             if self._deadlines:
                 annotations[_annotations.DEADLINE] = b""
-            if self._dispatcher.capacity.limit is not None:
+            if self._dispatcher.has_limit:
                 annotations[_annotations.PUSHBACK] = b""
             if self._dispatcher.cancels_abandoned:
                 annotations[_annotations.CANCEL] = b""

@@ -94,6 +94,7 @@ class Dispatcher:
     """Serves one object and ``Pyro.Daemon``.
 
     ``run`` executes the object's calls, and ``run_atomic`` those that are transactions. ``extra`` are further methods.
+    ``capacity`` admits the calls of all methods that do not have their own in ``own_capacities``.
     """
 
     def __init__(
@@ -109,6 +110,7 @@ class Dispatcher:
         run_atomic: Callable[[Operation, Surround], Any] | None = None,
         cancel_abandoned: bool = False,
         replicated: bool = False,
+        own_capacities: Mapping[str, Capacity] | None = None,
     ) -> None:
         extra = extra or {}
         if clash := extra.keys() & (interface.methods.keys() | interface.properties.keys()):
@@ -119,7 +121,7 @@ class Dispatcher:
         self.totals = Totals()
         self.latest_error = 0.0, ""  # monotonic time and text
         self.guard = guard
-        self.cancels_abandoned, self._is_replicated = cancel_abandoned, replicated
+        self.cancels_abandoned, self.is_replicated = cancel_abandoned, replicated
         self.iterators = Iterators(self._log, self._end_stream, guard)
         self.name, self.interface, self._run = name, interface, run
         self._run_atomic = run_atomic if interface.atomic else None
@@ -129,9 +131,10 @@ class Dispatcher:
             name for name, method in interface.methods.items() if contract_of(method) is Contract.READ_ONLY
         }
         self.capacity = capacity or Capacity(None)
-        self.limits_concurrency = replicated or self.capacity.limit is not None
-        self.surrounds_methods = self.limits_concurrency or bool(interceptors) or cancel_abandoned
-        """Whether code that may block runs around each method, so that even an async one needs a thread."""
+        self._own_capacities = dict(own_capacities or {})
+        self.capacities = {self.capacity, *self._own_capacities.values()}
+        self.has_limit = any(each.limit is not None for each in self.capacities)
+        self.limits_concurrency = replicated or self.has_limit
         self._interceptors = interceptors
         self._oneway = threading.Semaphore(max_oneway)
         self._log_lock = threading.Lock()
@@ -152,6 +155,20 @@ class Dispatcher:
 
     def serves(self, target: str) -> bool:
         return target in self._builtins
+
+    def capacity_of(self, member: str) -> Capacity:
+        return self._own_capacities.get(member, self.capacity)
+
+    def needs_thread(self, member: str) -> bool:
+        """Report whether code that may block runs around a method, so that even an async one needs a thread."""
+        may_queue = self.capacity_of(member).limit is not None
+        return may_queue or self.is_replicated or bool(self._interceptors) or self.cancels_abandoned
+
+    def running_calls(self) -> list[CallInfo]:
+        return [call for capacity in self.capacities for call in capacity.running()]
+
+    def queued_calls(self) -> list[CallInfo]:
+        return [call for capacity in self.capacities for call in capacity.queued()]
 
     def metadata(self, target: str, details: bool = False) -> dict[str, Any]:
         if not self.serves(target):
@@ -220,7 +237,7 @@ class Dispatcher:
         if connection.credentials is not None:
             return None
         error: Exception | None = self.guard.denial_of_all(call._identity) if self.guard else None
-        if error is None and self._is_replicated:
+        if error is None and self.is_replicated:
             error = errors.SecurityError(f"only nodes may call this server: call {self.name!r} by its name")
         return error
 
@@ -307,9 +324,11 @@ class Dispatcher:
     ) -> Any:
         """Run a call that the ACL allows. Its worker is freed only when the next call cannot change its outcome."""
         runs_on_loop = caller.is_lane and cast(Lane, caller).make_way(member)
-        self.capacity.acquire(call, caller, mid_batch)
+        capacity = self._own_capacities.get(member, self.capacity)  # capacity_of, without the cost of a call
+        capacity.acquire(call, caller, mid_batch)
         if runs_on_loop:
             raise MovedToLoop(call, member, operation)
+        keeps_place = False
         try:
             if is_atomic and self._run_atomic:
                 surround = functools.partial(self._surround, member, args, kwargs, call._encoder)
@@ -318,19 +337,26 @@ class Dispatcher:
                 result = self._run_intercepted(member, args, kwargs, operation)
             else:
                 result = self._run(operation)
-            if self.capacity.limit is not None and current_context.response_annotations:
+            if capacity.limit is not None and current_context.response_annotations:
                 copy_response_annotations()
-            return result if type(result) in IMMUTABLE else frozen(result)
+            if type(result) in IMMUTABLE:
+                return result
+            result = frozen(result)
+            keeps_place = capacity.covers_streams and _opens_stream(call, result)
+            return result
         except Exception as error:
             self.note_exception(call, member, error)
             raise
         finally:
-            self.capacity.release(call)
+            if keeps_place:
+                capacity.keep_for_stream(call)
+            else:
+                capacity.release(call)
 
     def note_exception(self, call: CallInfo, member: str, error: Exception) -> None:
         """Encode and log the exception of a method, which is being handled. Raise a refusal in place of Unavailable."""
         # A replica commits what a failed call has changed, so it cannot say that the call had no effect.
-        if isinstance(error, Unavailable) and not self._is_replicated:
+        if isinstance(error, Unavailable) and not self.is_replicated:
             if call._encoder is not None:
                 call._encoder.drop_exception()
             self._log(member, error, _REFUSED)
@@ -342,7 +368,7 @@ class Dispatcher:
     def _watch_caller(self, call: CallInfo, caller: Caller) -> None:
         """Have the call stopped once nobody waits for it, unless it must run to its end."""
         is_oneway = caller is ONEWAY_CALLER
-        is_replicated_write = self._is_replicated and not call._reads
+        is_replicated_write = self.is_replicated and not call._reads
         if is_oneway or is_replicated_write:
             return
         watch = Watch(call, caller)
@@ -371,7 +397,7 @@ class Dispatcher:
         try:
             return self._intercept(member, args, kwargs, run)
         except Unavailable as error:
-            if may_have_effect and not self._is_replicated:
+            if may_have_effect and not self.is_replicated:
                 raise false_promise(error) from error
             raise
 
@@ -413,9 +439,13 @@ class Dispatcher:
             STATS.count_call(self.name, call._member, outcome, seconds, received, sent)
 
     def _end_stream(self, stream: Stream) -> None:
+        member = str(stream.call._member)
+        capacity = self.capacity_of(member)
+        if capacity.covers_streams:
+            capacity.release_stream(stream.call)
         outcome = EXCEPTION if stream.has_failed else OK
         self.totals.count(outcome, stream.opening_seconds, stream.was_opened_late)
-        STATS.count_call(self.name, str(stream.call._member), outcome, stream.opening_seconds, received=0, sent=0)
+        STATS.count_call(self.name, member, outcome, stream.opening_seconds, received=0, sent=0)
 
     def _batch(
         self,
@@ -478,3 +508,9 @@ class Dispatcher:
             log.warning(
                 "%s.%s raised %s", self.name, *key, exc_info=(type(error), error, frames or error.__traceback__)
             )
+
+
+def _opens_stream(call: CallInfo, result: object) -> bool:
+    """Report whether ``reply`` will register a result as a stream. One-way calls and batches cannot have streams."""
+    has_own_reply = type(call._encoder) is Encoder
+    return has_own_reply and isinstance(result, Iterator) and bool(config.ITER_STREAMING)

@@ -134,6 +134,10 @@ class Iterators:
     def readers(self) -> set[Connection]:
         return {reader for entry in self._open.copy().values() if (reader := entry.reader)}
 
+    def calls(self) -> list[CallInfo]:
+        """Return the calls whose iterators are open."""
+        return [entry.stream.call for entry in self._open.copy().values()]
+
     def detach(self, reader: Connection) -> None:
         """Keep the iterators of a closed connection for a while: the client may reconnect."""
         for entry in self._open.copy().values():

@@ -11,6 +11,7 @@ from prometheus_client.core import CounterMetricFamily, HistogramMetricFamily
 from prometheus_client.exposition import choose_encoder
 from prometheus_client.registry import Collector
 
+from ._gauges import GAUGES
 from ._stats import BUCKETS, STATS
 
 _BOUNDS = [*(f"{bound:g}" for bound in BUCKETS), "+Inf"]  # "1" as in Go, and not "1.0", so that they aggregate
@@ -47,6 +48,7 @@ class _ServerCollector(Collector):
             received.add_metric(key, stats.received)
             sent.add_metric(key, stats.sent)
         yield from (calls, durations, received, sent)
+        yield from GAUGES.collect()
         for name, text in _CONNECTIONS.items():
             yield CounterMetricFamily(f"pyro_server_{name}", text, connections[name])
 

@@ -249,7 +249,7 @@ class Multiplexer:
         host = self._host
         if method in host.on_loop.methods and lane.may_leave_thread:
             return True
-        may_queue = self._dispatcher.capacity.limit is not None
+        may_queue = self._dispatcher.capacity_of(method).limit is not None
         may_be_slow = may_queue or self._delay >= _MAX_DELAY or host.paces.is_slow(method)
         if may_be_slow and WATCHDOG.is_watching(lane):
             try:

@@ -78,7 +78,7 @@ class LoopCall:
             self._dispatcher.note_exception(self._call, self._member, error)
             raise
         finally:
-            self._dispatcher.capacity.release(self._call)
+            self._dispatcher.capacity_of(self._member).release(self._call)
 
 
 class OnLoop:
@@ -87,10 +87,11 @@ class OnLoop:
     def __init__(self, dispatcher: Dispatcher, runner: Runner, begin: Callable[[Operation], Any]) -> None:
         self.dispatcher, self.begin = dispatcher, begin
         self._runner = runner
-        self.methods: set[str] = set()
-        if not dispatcher.surrounds_methods:
-            methods = dispatcher.interface.methods
-            self.methods = {name for name, method in methods.items() if inspect.iscoroutinefunction(method)}
+        self.methods = {
+            name
+            for name, method in dispatcher.interface.methods.items()
+            if inspect.iscoroutinefunction(method) and not dispatcher.needs_thread(name)
+        }
 
     def start(self, calls: Sequence[LoopCall]) -> None:
         self._runner.start_all(calls)

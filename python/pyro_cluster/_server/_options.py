@@ -53,6 +53,7 @@ class Options:
     tolerate: Iterable[type]
     client_cert: str | None
     member: str | None
+    max_concurrency_of: Mapping[Any, int | None] | None  # _method_limits.py checks it, against the served class
 
     def __post_init__(self) -> None:
         self._check_types()
@@ -127,7 +128,7 @@ class Options:
             raise ValueError("zone and weight are for groups: the nodes choose the primary of a replicated object")
         if self.member is not None:
             raise ValueError("member is for groups: the servers of a replicated object share all of its state and keys")
-        for option in "max_concurrency", "max_request_bytes":
+        for option in "max_concurrency", "max_concurrency_of", "max_request_bytes":
             if getattr(self, option) is not None:
                 raise ValueError(f"{option} is for groups: the nodes limit the calls of a replicated object")
 

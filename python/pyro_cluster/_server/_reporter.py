@@ -32,7 +32,7 @@ class Reporter:
     def _report(self) -> None:
         dispatcher, pause = self._dispatcher, _INTERVAL
         totals = dispatcher.totals.report()  # first, so that a call that ends meanwhile is not counted twice
-        running = dispatcher.capacity.running()
+        running = dispatcher.running_calls()
         failed, text = dispatcher.latest_error
         now = time.monotonic()
         stats = totals | {

@@ -56,6 +56,8 @@ class _Steps:
     def __init__(self) -> None:
         self.queue = queue.SimpleQueue[Any]()
         self.woken = threading.Event()
+        self.has_begun = False  # A task that is cancelled before it begins does not clean up.
+        self.cleaned_up = threading.Event()
 
     def put(self, step: object) -> None:
         self.queue.put(step)
@@ -288,6 +290,8 @@ def _next_step(steps: _Steps, task: Future[Any]) -> Any:
         if not steps.queue.empty():
             return steps.queue.get()
     task.cancel()
+    if steps.has_begun:
+        steps.cleaned_up.wait(_CLEANUP_WAIT)  # Until then the stream must keep its place under max_concurrency_of.
     raise ReaderGone("the client has hung up")
 
 
@@ -299,6 +303,7 @@ async def _pump(items: Any, steps: _Steps) -> None:
     def resume(more: bool) -> None:
         loop.call_soon_threadsafe(wanted.put_nowait, more)
 
+    steps.has_begun = True
     try:
         item = _hand_over(await anext(items))
         while True:
@@ -319,5 +324,8 @@ async def _pump(items: Any, steps: _Steps) -> None:
     except StopAsyncIteration:
         pass
     finally:
-        if is_generator:
-            await items.aclose()
+        try:
+            if is_generator:
+                await items.aclose()
+        finally:
+            steps.cleaned_up.set()

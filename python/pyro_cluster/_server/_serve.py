@@ -9,7 +9,7 @@ import os
 import ssl
 import threading
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Literal
 
 import Pyro5
@@ -35,6 +35,7 @@ from ._dispatch import MAX_ONEWAY, Dispatcher
 from ._expose import Interface, Operation
 from ._guard import Guard
 from ._memory import MemoryWatch
+from ._method_limits import capacities_by_method, read_method_limits
 from ._on_loop import OnLoop
 from ._options import Options, options_among
 from ._redefinition import warn_of_redefinition
@@ -85,6 +86,7 @@ def serve(
     tolerate: Iterable[type] = (),
     client_cert: Literal["required", "optional"] | None = None,
     member: str | None = None,
+    max_concurrency_of: Mapping[Any, int | None] | None = None,
 ) -> None:
     """Serve an object until SIGTERM or SIGINT, then shut down gracefully and return.
 
@@ -124,7 +126,8 @@ def serve(
             `PCLUSTER_SERVE_ACL` decides. By default a member of a group serves everybody who can connect to it.
         max_concurrency: The number of calls that run at a time. Further calls go to other members or wait, and are
             refused if they would miss their deadline. It does not cover streams: the body of a generator runs beside
-            other calls, even with a limit of 1. By default there is no limit. This excludes `replicated`.
+            other calls, even with a limit of 1. To limit streams, use `max_concurrency_of`. By default there is no
+            limit. This excludes `replicated`.
         max_connections: The number of open connections, beyond which a new one replaces the one that has been idle
             longest. The default is 10,000.
         max_request_bytes: The size in bytes above which a request is refused. The default is Pyro5's
@@ -160,6 +163,10 @@ def serve(
         member: This server's id in its group. A server that restarts with the same id keeps its keys in `by_key`, and
             replaces its predecessor at once. Each live server needs its own id. By default the id is the server's URI.
             This excludes `replicated`.
+        max_concurrency_of: Limits for single methods, such as `{("generate", "chat"): 8, "stats": None}`. A listed
+            method has its own limit and queue, and does not count towards `max_concurrency`, so it runs beside the
+            other methods. The methods of a tuple share one limit, and None means no limit. A stream of a listed method
+            keeps its place until it ends or is closed. By default no method is listed. This excludes `replicated`.
 
     Raises:
         TypeError: An argument has the wrong type, or `obj` is a class, has no public methods, has an unsupported type
@@ -258,6 +265,7 @@ class Server:
         tolerate: Iterable[type] = (),
         client_cert: Literal["required", "optional"] | None = None,
         member: str | None = None,
+        max_concurrency_of: Mapping[Any, int | None] | None = None,
     ) -> None:
         if not isinstance(name, str):
             raise TypeError(f"the name comes first, and is a string: got {name!r}")
@@ -280,6 +288,7 @@ class Server:
                 f"{type(obj).__qualname__} uses @atomic, and only a replicated object can be rolled back: "
                 "add replicated=True"
             )
+        self._method_limits = read_method_limits(max_concurrency_of, self._interface)
         self._runner = Runner()
         if health is not None:
             _health.check_function(health)
@@ -308,7 +317,9 @@ class Server:
             PermissionError: The ACL does not let this server join.
             OSError: The server cannot listen on its address, or cannot read a certificate or a secret.
         """
-        from ._probes import Probed, shared_probes  # programs that only call need not load prometheus_client
+        # Programs that only call need not load prometheus_client.
+        from ._gauges import GAUGES
+        from ._probes import Probed, shared_probes
 
         if self._shutdown is not None:
             raise RuntimeError("a server can be started only once")
@@ -338,6 +349,7 @@ class Server:
                 guard = Guard(cluster._client, self.name, members, options.is_client_cert_optional)
                 stack.callback(guard.close)
             dispatcher = self._dispatcher(guard)
+            stack.enter_context(GAUGES.covering(dispatcher))
             daemon = Daemon(
                 address.listen,
                 options.port,
@@ -413,6 +425,7 @@ class Server:
             self._as_own_method(replica.run_atomic) if replica else None,
             cancel_abandoned=self._options.cancel_abandoned,
             replicated=replica is not None,
+            own_capacities=capacities_by_method(self._method_limits, self._options.max_abandoned),
         )
 
     def _on_loop(self, dispatcher: Dispatcher) -> OnLoop | None:

@@ -49,7 +49,7 @@ class Mode(NamedTuple):
 
 _AXES = Mode(
     credentials=("secrets", "mtls"),
-    kind=("group", "standby", "replicated", "atomic"),
+    kind=("group", "limited", "standby", "replicated", "atomic"),
     methods=("def", "async"),
     typing=("untyped", "typed"),
     interception=("bare", "intercepted"),
@@ -135,11 +135,13 @@ class Deployment(contextlib.ExitStack):
         """Serve an object under the name of its mode. ``loop`` runs in another thread."""
         mode_objects.PROXIES["inner"] = self._cluster.proxy("inner")
         with contextlib.ExitStack() as stack:
+            if mode.kind == "limited":
+                mode_objects.PROXIES["limited"] = stack.enter_context(self.connect(pc.connect, "ann")).proxy(mode.name)
             active = stack.enter_context(self._server(mode, loop))
             assert active.ready.wait(WAIT_TIMEOUT)
             if mode.kind == "standby":
                 self.nodes.run("ns", "join", mode.name, active.uri, "--style", "primary")
-            if mode.kind != "group":
+            if mode.kind not in ("group", "limited"):
                 standby = stack.enter_context(self._server(mode, loop))
                 assert standby.ready.wait(WAIT_TIMEOUT)
             yield
@@ -154,6 +156,7 @@ class Deployment(contextlib.ExitStack):
             port=next(self._ports),
             interceptors=[mode_objects.interceptor] if mode.is_intercepted else [],
             **self._server_options(),
+            **(mode_objects.LIMITS if mode.kind == "limited" else {}),
         )
 
     def complaints(self):

@@ -28,8 +28,14 @@ class _Queues(dict):
 NOTES = _Queues()
 PERMISSIONS = _Queues()
 
-# The deployment puts a proxy here, through which methods make their nested calls.
+# The deployment puts proxies here, through which methods make their nested calls, and probes take a server's places.
 PROXIES = {}
+
+# The servers of a mode with limits get these. Most streams and calls then need the one place that the last has freed.
+LIMITS = {
+    "max_concurrency": 4,
+    "max_concurrency_of": {("items", "limited_items", "write", "view", "tell", "fail"): 1, ("read", "ports"): None},
+}
 
 _LOOKED_AT = contextvars.ContextVar("looked_at")
 _INTERCEPTED = contextvars.ContextVar("intercepted", default=None)
@@ -124,6 +130,9 @@ class Plain:
         finally:
             NOTES[key].put(look())
 
+    def limited_items(self) -> Iterator[int]:
+        yield 1
+
     def ports(self) -> Iterator[int]:
         yield current_context.client_sock_addr[1]
 
@@ -185,6 +194,9 @@ class Async(Plain):
             yield look()
         finally:
             NOTES[key].put(look())
+
+    async def limited_items(self) -> AsyncIterator[int]:
+        yield 1
 
     async def annotate(self, text: str) -> None:
         super().annotate(text)

@@ -5,12 +5,15 @@ comment names the page of the manual that says so.
 """
 
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from decimal import Decimal
 from typing import NamedTuple
 
 import pytest
 from mode_clients import CLIENTS, OF_THE_PACKAGE, Asyncio, Gateway, Multiplexing, Stock
-from mode_objects import NOTES, PERMISSIONS, Card, Item
+from mode_objects import NOTES, PERMISSIONS, PROXIES, Card, Item
+from prometheus_client import REGISTRY
+from waiting import wait_until
 
 # This is less than the 30 seconds for which a server keeps the generator of a stock client that has hung up.
 _NOTE_TIMEOUT = 20
@@ -35,6 +38,10 @@ def probe(clients=CLIENTS, when=lambda mode: True, is_healthy=True):
 
 def has_streams(mode):
     return not mode.is_replicated  # state.md
+
+
+def has_limits(mode):
+    return mode.kind == "limited"
 
 
 def is_intercepted(mode):
@@ -148,6 +155,25 @@ def connection_of_open_iterators(client, key):
     is_shared = next(first) == next(second)
     assert is_shared == isinstance(client, Multiplexing)  # python-reference.md
     assert list(first) == list(second) == []
+
+
+@probe(when=has_limits)
+def stream_that_waits_for_a_place(client, key):
+    def count_queued():
+        return REGISTRY.get_sample_value("pyro_server_queued_calls", labels)
+
+    def end_when_a_call_waits():
+        try:
+            wait_until(count_queued)
+        finally:
+            holder.close()
+
+    labels = {"object": client.mode.name, "method": "limited_items"}
+    holder = PROXIES["limited"].limited_items()
+    with ThreadPoolExecutor(1) as pool:
+        ending = pool.submit(end_when_a_call_waits)
+        assert list(client.stream("limited_items")) == [1]
+        ending.result()
 
 
 @probe(when=is_intercepted)
