@@ -70,6 +70,7 @@ func (o CapacityOptions) Check(c *Config) error {
 	refuse(o.Overload != 0 && !(o.Overload > 1 && o.Overload <= maxOverload), "--overload is %v: give a multiple of the capacity above 1, and at most %d", o.Overload, maxOverload)
 	refuse(len(c.Baseline) > 0, "a capacity search measures no baseline: remove that setting")
 	refuse(len(c.Next) > 0, `a capacity search measures one version: leave out --next, or test the deployment with "loadtest run"`)
+	refuse(len(c.Spike) > 0, `a capacity search has no spikes: remove that setting, or test the spike with "loadtest run"`)
 	refuse(c.Control != "", "a capacity search has no control object: remove that setting")
 	for _, f := range c.faults {
 		refuse(isPermanent(f) && c.spawn == nil, "--fault %s would take down one more process in each trial: add +DURATION to restart it", f)

@@ -33,12 +33,15 @@ func (c *Config) checkPhasesOfSLO(slo report.SLO) error {
 	return slo.CheckPhases(names)
 }
 
-// faultPhases returns every suffix that the faults may add to the name of a phase.
+// faultPhases returns every suffix that the faults and the spikes may add to the name of a phase.
 func (c *Config) faultPhases() []string {
-	if len(c.faults) == 0 {
+	if !c.hasSpans() {
 		return []string{""}
 	}
 	names := []string{"before"}
+	for i := range c.spikes {
+		names = append(names, "during "+spikeLabel(i), "after "+spikeLabel(i))
+	}
 	for _, f := range c.faults {
 		rounds, _ := fault.Plan([]fault.Spec{f}, c.Length()) // the settings have been checked
 		for i := range rounds {

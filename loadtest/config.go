@@ -30,7 +30,8 @@ type Config struct {
 	method   string // the method that --call names
 	args     *arguments.List
 	works    []Work
-	steps    []traffic.Step
+	steps    []traffic.Step // the steps of --rate, without the spikes
+	spikes   []spike        // in the order of their starts
 	faults   []fault.Spec
 	exec     commands // the commands of --fault-exec
 	slo      report.SLO
@@ -48,8 +49,14 @@ func (c *Config) object() core.ProxyOptions {
 
 // load returns the settings for the traffic generator.
 func (c *Config) load() traffic.Load {
-	return traffic.Load{Callers: c.Callers, Steps: c.steps, For: c.Duration, Warmup: c.Warmup, Drain: c.Drain, Seed: c.Seed}
+	return traffic.Load{
+		Callers: c.Callers, Steps: c.offeredSteps(), For: c.Duration, Warmup: c.Warmup, Drain: c.Drain, Seed: c.Seed,
+		MayQueue: c.isInSpanOfSpike,
+	}
 }
+
+// hasSpans reports whether faults or spikes divide the run into the phases before, during and after them.
+func (c *Config) hasSpans() bool { return len(c.faults) > 0 || len(c.spikes) > 0 }
 
 // Length is the duration of the recorded load.
 func (c *Config) Length() time.Duration { return c.load().Duration() }

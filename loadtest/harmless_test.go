@@ -34,10 +34,18 @@ type trouble struct {
 	delay     time.Duration
 }
 
+// stagedSpike multiplies the rate for a while.
+type stagedSpike struct {
+	factor     float64
+	at, length time.Duration
+}
+
 // stagedRun is a run against a service whose troubles are fixed beforehand.
 type stagedRun struct {
 	name     string
 	faults   []string
+	spikes   []stagedSpike
+	queue    *model // limits what the service can do; nil if it has no limit
 	troubles []trouble
 	slo      string
 	passes   bool
@@ -53,6 +61,10 @@ type stagedRun struct {
 }
 
 func clearRuns(rate float64) []stagedRun {
+	return append(runsWithFaults(rate), runsWithSpikes(rate)...)
+}
+
+func runsWithFaults(rate float64) []stagedRun {
 	rollout, kill := []string{"rollout:shop@10s"}, []string{"kill:replica@10s+4s"}
 	return []stagedRun{
 		{
@@ -67,7 +79,7 @@ func clearRuns(rate float64) []stagedRun {
 			name: "brief errors at each step", faults: rollout, slo: "recovery{call}<2s", passes: true,
 			troubles: []trouble{{from: 10, to: 10.5, failEvery: 1}, {from: 15.4, to: 15.9, failEvery: 1}},
 			// Another fault may be to blame for all of these errors, and then the longer time counts.
-			isUnclear: func(s stagedRun) bool { return len(s.faults) > 1 },
+			isUnclear: func(s stagedRun) bool { return len(s.faults)+len(s.spikes) > 1 },
 		},
 		{
 			name: "brief outage", faults: kill, slo: "recovery{call}<2s", passes: true,
@@ -123,6 +135,50 @@ func clearRuns(rate float64) []stagedRun {
 	}
 }
 
+// runsWithSpikes have services that can answer three times the rate.
+func runsWithSpikes(rate float64) []stagedRun {
+	queues := &model{service: 200 * time.Millisecond, workers: int(0.6 * rate)}
+	sheds := &model{service: queues.service, workers: queues.workers, sheds: 700 * time.Millisecond}
+	high, low := []stagedSpike{{10, 10 * time.Second, 4 * time.Second}}, []stagedSpike{{5, 10 * time.Second, 4 * time.Second}}
+	twice := []stagedSpike{{10, 8 * time.Second, 2 * time.Second}, {8, 16 * time.Second, 3 * time.Second}}
+	staysSlow := []trouble{{from: 12, to: 99, delay: 600 * time.Millisecond}}
+	return []stagedRun{
+		{
+			name: "a service that sheds a spike", spikes: high, queue: sheds, passes: true,
+			slo: "recovery{call}>3s,recovery{call}<7s,errors>20,errors[after spike]=0,max{call}[after spike]<400ms",
+		},
+		{
+			name: "a service that sheds two spikes", spikes: twice, queue: sheds, passes: true,
+			slo: "recovery{call}<6s,errors[during spike #2]>0,errors[after spike]=0",
+			// A fault between the spikes may be charged for both.
+			isUnclear: func(s stagedRun) bool { return len(s.faults) > 0 },
+		},
+		{name: "a queue that drains in time", spikes: low, queue: queues, slo: "recovery{call}>6s,recovery{call}<11s,errors[during spike]=0", passes: true},
+		{name: "a queue that drains too late", spikes: high, queue: queues, slo: "recovery{call}<11s"},
+		{name: "a queue that outlasts the span", spikes: high, queue: queues, slo: "p50{call}[after spike]<1s"},
+		{name: "slow for good after a spike", spikes: high, queue: sheds, troubles: staysSlow, slo: "recovery{call}<1h"},
+		{name: "slow in the phase after a spike", spikes: high, queue: sheds, troubles: staysSlow, slo: "p50{call}[after spike]<500ms"},
+		{
+			name: "errors after the second spike", spikes: twice, queue: sheds, slo: "errors[after spike]=0",
+			troubles: []trouble{{from: 18, to: 99, failEvery: 2}},
+		},
+		{
+			name: "a slow method that copes with a spike", spikes: high, slo: "recovery{call}<1s,errors[after spike]=0", passes: true,
+			queue: &model{service: 2 * time.Second, workers: int(30 * rate)},
+		},
+		{
+			name: "a backlog that grows without the spike too", spikes: []stagedSpike{{1.5, 10 * time.Second, time.Second}}, slo: "errors[after spike]=0",
+			queue:     &model{service: time.Second, workers: int(0.8 * rate)},
+			isUnclear: func(s stagedRun) bool { return s.lead > 0 }, // the queue would take all callers
+		},
+		{
+			name: "a server that is killed in a spike", faults: []string{"kill:replica@11s+2s"}, spikes: high, queue: sheds, passes: true,
+			slo:      "recovery{call}<7s,errors[during kill:replica]>0,errors[after]=0",
+			troubles: []trouble{{from: 11, to: 12, failEvery: 1}},
+		},
+	}
+}
+
 // harmlessChanges leave 7 s before the first fault, since those define what is normal.
 var harmlessChanges = map[string]func(*stagedRun, *rand.Rand){
 	"nothing": func(*stagedRun, *rand.Rand) {},
@@ -134,9 +190,15 @@ var harmlessChanges = map[string]func(*stagedRun, *rand.Rand){
 	},
 	"a simultaneous fault": func(s *stagedRun, rng *rand.Rand) {
 		// It comes with the first fault, or just when that has settled.
-		first, _ := fault.Parse(s.faults[0])
-		at := anyOf(rng, first.At, first.At, 18*time.Second+time.Millisecond)
-		s.faults = slices.Insert(s.faults, rng.IntN(2), fmt.Sprintf("pause:follower@%v+500ms", at))
+		at := anyOf(rng, s.firstHit(), s.firstHit(), 18*time.Second+time.Millisecond)
+		s.faults = slices.Insert(s.faults, min(rng.IntN(2), len(s.faults)), fmt.Sprintf("pause:follower@%v+500ms", at))
+	},
+	"a spike within the capacity": func(s *stagedRun, rng *rand.Rand) {
+		at := time.Duration(7000+rng.IntN(12000)) * time.Millisecond
+		if len(s.spikes) > 0 {
+			at = 24 * time.Second // spikes cannot overlap
+		}
+		s.spikes = append(slices.Clone(s.spikes), stagedSpike{2, at, time.Second})
 	},
 	"a slow task": func(s *stagedRun, rng *rand.Rand) {
 		s.slowTask = anyOf(rng, 4*time.Second, 7*time.Second)
@@ -152,20 +214,35 @@ var harmlessChanges = map[string]func(*stagedRun, *rand.Rand){
 	},
 }
 
+// firstHit returns the time of the run's first spike, or else of its first fault.
+func (s stagedRun) firstHit() time.Duration {
+	if len(s.spikes) > 0 {
+		return s.spikes[0].at
+	}
+	first, _ := fault.Parse(s.faults[0])
+	return first.At
+}
+
 // stagedService is the target of a stagedRun, and its injector.
 type stagedService struct {
 	stagedRun
 	start time.Time // what the times of the troubles count from
 	calls atomic.Int64
+	limit *serving // nil without a queue
 }
 
-func (s *stagedService) Call(_ context.Context, method string, _ any, _ ...any) error {
+func (s *stagedService) Call(ctx context.Context, method string, _ any, _ ...any) error {
 	if method == workOneway {
 		time.Sleep(s.slowTask)
 		return nil
 	}
 	now, number := time.Since(s.start).Seconds(), s.calls.Add(1)
 	time.Sleep(13 * time.Millisecond)
+	if s.limit != nil {
+		if err := s.limit.Call(ctx, method, nil); err != nil {
+			return err
+		}
+	}
 	for _, t := range s.troubles {
 		if now < t.from || now >= t.to {
 			continue
@@ -202,6 +279,13 @@ func (s stagedRun) config(t *testing.T) Config {
 		settings.Duration, settings.Interval = s.lead+stagedLength, cmp.Or(s.interval, 200*time.Millisecond)
 		settings.Seed, settings.Callers = s.seed, 10*int(s.rate)
 		settings.Rate = cmp.Or(s.steps, settings.Rate)
+		for _, spike := range s.spikes {
+			settings.Spike = append(settings.Spike, fmt.Sprintf("%g@%v+%v", spike.factor*s.rate, s.lead+spike.at, spike.length))
+			settings.SLO = "recovery<1h" // the run's own SLO replaces it below
+		}
+		if s.queue != nil {
+			settings.Callers *= 4
+		}
 	})
 	var err error
 	if cfg.slo, err = report.ParseSLO(s.slo); err != nil {
@@ -226,6 +310,9 @@ func (s stagedRun) report(t *testing.T) (rep *report.Report) {
 	cfg := s.config(t)
 	synctest.Test(t, func(t *testing.T) {
 		service := &stagedService{stagedRun: s, start: time.Now().Add(cfg.Warmup + s.lead)}
+		if s.queue != nil {
+			service.limit = &serving{model: *s.queue, rng: rand.New(rand.NewPCG(1, s.seed)), free: make([]time.Time, s.queue.workers)}
+		}
 		r := newRun(&cfg, silent{})
 		r.target, r.injector = new(target), service
 		r.planFinalRest(true)
@@ -259,7 +346,7 @@ func checkHarmlessChanges(t *testing.T, seed uint64, share float64) {
 			if s.isUnclear != nil && s.isUnclear(s) {
 				continue
 			}
-			s.name = fmt.Sprintf("%s, with %s (seed %d, %g/s, faults %v)", s.name, name, seed, rate, s.faults)
+			s.name = fmt.Sprintf("%s, with %s (seed %d, %g/s, faults %v, spikes %v)", s.name, name, seed, rate, s.faults, s.spikes)
 			rep := s.report(t)
 			// The recovery time is only as exact as the intervals, and the report must say so where that decides.
 			blamesInterval := s.lead > 0 && s.passes && strings.Contains(fmt.Sprint(rep.Warnings), "--interval")
@@ -284,8 +371,9 @@ func (s stagedRun) checkComparison(t *testing.T, troubled *report.Report) {
 		t.Fatalf("%s: %v", s.name, err)
 	}
 	hasWorseErrors := slices.ContainsFunc(found, func(d report.Difference) bool { return d.Figure == "errors" && d.Verdict == report.Worse })
-	failed := troubled.Total.Failed()
-	if failed >= clearlyMany && !hasWorseErrors {
+	failed := troubled.Total.Failed() - healthy.Total.Failed()
+	isClearlyWorse := failed >= clearlyMany && failed > healthy.Total.Failed() // a healthy service may shed a spike
+	if isClearlyWorse && !hasWorseErrors {
 		t.Errorf("%s: %d failed calls are not worse than none: %+v", s.name, failed, found)
 	}
 	isUntroubled := troubled.OK && failed <= 1 && troubled.Total.Latency.Max == healthy.Total.Latency.Max

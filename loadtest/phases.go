@@ -18,7 +18,7 @@ type phases struct {
 	begin   func(name string) (traffic.Phase, error)
 	endSpan func() time.Duration
 	settle  time.Duration // how long a fault that is over still counts as active
-	faulty  bool          // true if the run has faults
+	faulty  bool          // true if the run has faults or spikes
 	marked  bool          // true if the control object may begin phases
 
 	mu       sync.Mutex // protects what follows
@@ -32,9 +32,9 @@ type phases struct {
 	ended    bool
 }
 
-// faultSpan is the time of one fault, from its injection until it has settled.
+// faultSpan is the time of one fault or spike, from its start until it has settled.
 type faultSpan struct {
-	spec  fault.Spec
+	spec  fault.Spec    // the zero value for a spike
 	to    time.Duration // 0 until the fault has settled
 	timer *time.Timer   // nil until the fault is over
 }
@@ -90,11 +90,16 @@ func (p *phases) begun(mark string) (traffic.Phase, error) {
 // begins starts the phase and the span of a fault, and returns their start.  It must run before the
 // injection, because callers may notice the fault before it is fully in effect.
 func (p *phases) begins(s fault.Spec, round int) time.Duration {
+	return p.open(&faultSpan{spec: s}, label(s, round))
+}
+
+// open starts the phase and the span of a fault or spike, and returns their start.
+func (p *phases) open(span *faultSpan, label string) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.active++
-	p.spans = append(p.spans, &faultSpan{spec: s})
-	p.fault = "during " + label(s, round)
+	p.spans = append(p.spans, span)
+	p.fault = "during " + label
 	return p.beginLocked()
 }
 
@@ -107,11 +112,24 @@ func (p *phases) onFault(e fault.Event) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	i := slices.IndexFunc(p.spans, func(s *faultSpan) bool { return s.spec == e.Spec && s.timer == nil })
-	if i < 0 || p.ended {
+	if i >= 0 {
+		p.overLocked(p.spans[i], label(e.Spec, e.Round))
+	}
+}
+
+// over is called when a spike has ended.
+func (p *phases) over(span *faultSpan, label string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.overLocked(span, label)
+}
+
+// overLocked starts the time in which a fault or spike settles.
+func (p *phases) overLocked(span *faultSpan, label string) {
+	if p.ended {
 		return
 	}
-	span := p.spans[i]
-	p.lastOver = label(e.Spec, e.Round)
+	p.lastOver = label
 	span.timer = time.AfterFunc(p.settle, func() { p.onSettled(span) })
 }
 
@@ -154,9 +172,13 @@ func (p *phases) end() {
 
 // label names a fault: the same in every run of the same schedule.
 func label(s fault.Spec, round int) string {
-	text := string(s.Kind) + ":" + s.Target
+	return withRound(string(s.Kind)+":"+s.Target, round)
+}
+
+// withRound numbers a label from its second round on.
+func withRound(label string, round int) string {
 	if round > 1 {
-		text += fmt.Sprintf(" #%d", round)
+		return fmt.Sprintf("%s #%d", label, round)
 	}
-	return text
+	return label
 }

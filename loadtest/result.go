@@ -73,6 +73,7 @@ func (r *run) doubts(m *measurement) {
 		r.cutShort("cut short after %v: %v", (m.record.Total.To - m.record.Total.From).Round(10*time.Millisecond), m.short)
 		return
 	}
+	r.doubtSpikes(m)
 	total := m.record.Total
 	if n := total.Errors[errorNoLedger]; n > 0 {
 		r.problem(true, "the test servers did not run %d calls because they could not write their ledgers: free disk space", n)
@@ -145,7 +146,7 @@ func (r *run) load() report.Load {
 	if c.hasScript() {
 		l.Contract = "" // the script's methods have their own
 	}
-	for _, s := range c.steps {
+	for _, s := range c.offeredSteps() {
 		l.Mode = "open"
 		l.Steps = append(l.Steps, report.Step{Rate: s.Rate, ForS: s.For.Seconds()})
 	}

@@ -53,10 +53,13 @@ type run struct {
 	events    *events.Client  // nil unless the workload is publish
 	topic     *topic.Topic
 	phases    *phases
+	spikes    *spikeSchedule
 	injector  injector // nil until the schedule begins, and without faults
 	control   *control // nil without --control
 	rest      *rest    // nil unless the run is one of several trials on the same target
 	finalRest *rest    // nil if nothing follows the load
+
+	beginning sync.Mutex // keeps the spans of phases and the entries of faults in the same order
 
 	mu           sync.Mutex // protects what follows, and orders calls of progress
 	faults       []report.Fault
@@ -318,15 +321,15 @@ type measurement struct {
 func (r *run) measure(ctx context.Context, on endpoints) (*measurement, error) {
 	c := r.cfg
 	defer quietGC()()
-	r.phases = &phases{settle: c.Settle, faulty: len(c.faults) > 0, marked: r.control != nil}
+	r.phases = &phases{settle: c.Settle, faulty: c.hasSpans(), marked: r.control != nil}
 	first := r.phases.first(stepLabel(c.steps, 0))
-	var works []traffic.Work
-	var names []string
-	for _, w := range c.works {
-		works, names = append(works, w.traffic(on)), append(names, w.String())
-	}
-	rec := traffic.NewRecorder(traffic.RecorderOptions{Interval: c.interval(), Works: names, First: first, OnInterval: r.onInterval})
+	rec := traffic.NewRecorder(traffic.RecorderOptions{Interval: c.interval(), Works: texts(c.works), First: first, OnInterval: r.onInterval})
 	r.phases.begin, r.phases.endSpan = rec.Begin, rec.EndSpan
+	r.spikes = newSpikeSchedule(r, rec)
+	var works []traffic.Work
+	for _, w := range c.works {
+		works = append(works, r.spikes.guard(w.traffic(on)))
+	}
 
 	load, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

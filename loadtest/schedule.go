@@ -34,8 +34,8 @@ func (r *run) newInjector(load context.Context, rec *traffic.Recorder) injector 
 	return newDeployer(testbedInjector{testbed: r.testbed, loadEnded: load.Done()}, onReplace)
 }
 
-// breakThings runs the fault schedule from the start of recording, and begins a phase for each step
-// and fault.  A fault that cannot be injected ends the run.  No fault begins after the load, but only
+// breakThings runs the fault schedule from the start of recording, and begins a phase for each step,
+// spike and fault.  A fault that cannot be injected ends the run.  No fault begins after the load, but only
 // the end of ctx interrupts a running fault.
 func (r *run) breakThings(ctx, recording context.Context, rec *traffic.Recorder, cancel context.CancelCauseFunc) error {
 	select {
@@ -49,6 +49,7 @@ func (r *run) breakThings(ctx, recording context.Context, rec *traffic.Recorder,
 	var steps sync.WaitGroup
 	defer steps.Wait()
 	steps.Go(func() { r.followSteps(load) })
+	steps.Go(func() { r.spikes.follow(load) })
 	if len(r.cfg.faults) == 0 {
 		return nil
 	}
@@ -91,15 +92,24 @@ func (w *watched) Resolve(ctx context.Context, s fault.Spec, rng *rand.Rand) ([]
 }
 
 func (r *run) beforeFault(s fault.Spec, round int, targets []string) {
-	at := r.phases.begins(s, round)
+	entry := report.Fault{Spec: s.String(), Round: round, Targets: targets}
+	r.beginSpan(entry, func() time.Duration { return r.phases.begins(s, round) })
 	r.script.beforeDeployment(s)
+}
+
+// beginSpan begins the phase of a fault or a spike, and adds its entry to the report.
+func (r *run) beginSpan(entry report.Fault, beginPhase func() time.Duration) {
+	r.beginning.Lock()
+	defer r.beginning.Unlock()
+	entry.At = beginPhase().Seconds()
+	entry.Healed = -1
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.faults = append(r.faults, report.Fault{Spec: s.String(), Round: round, Targets: targets, At: at.Seconds(), Healed: -1})
+	r.faults = append(r.faults, entry)
 }
 
 // closeSpans gives each fault the end of its span, which is at the latest that of the recording.
-// beforeFault has added the faults and their spans in the same order.
+// beginSpan has added the faults and their spans in the same order.
 func (r *run) closeSpans(record traffic.Record) {
 	for i, span := range r.phases.spans {
 		end := min(cmp.Or(span.to, record.Total.To), record.Total.To)

@@ -40,6 +40,7 @@ type Settings struct {
 	Callers      int           `yaml:"callers"`
 	Connections  int           `yaml:"connections"`
 	Rate         string        `yaml:"rate"`
+	Spike        []string      `yaml:"spike"`
 	Duration     time.Duration `yaml:"duration"`
 	Warmup       time.Duration `yaml:"warmup"`
 	Drain        time.Duration `yaml:"drain"`
@@ -260,6 +261,9 @@ func (c *Config) parseLoad() error {
 			errs = append(errs, err)
 		}
 	}
+	if err := c.parseSpikes(); err != nil {
+		errs = append(errs, err)
+	}
 	if c.works, err = c.parseWorks(); err != nil {
 		errs = append(errs, err)
 	}
@@ -353,10 +357,13 @@ func (c *Config) parseChecks() error {
 			}
 		}
 	}
+	if len(errs) == 0 {
+		errs = append(errs, c.checkSpikesAreJudged())
+	}
 	for _, condition := range c.slo {
 		switch name := condition.Figure(); {
-		case name == "recovery" && len(c.Fault) == 0:
-			errs = append(errs, fmt.Errorf("--slo has %s, which needs a --fault", condition))
+		case name == "recovery" && len(c.Fault) == 0 && len(c.Spike) == 0:
+			errs = append(errs, fmt.Errorf("--slo has %s, which needs a --fault or a --spike", condition))
 		case strings.HasPrefix(name, "delivery-") && !c.publishes():
 			errs = append(errs, fmt.Errorf("--slo has %s, which needs --work publish", condition))
 		}

@@ -14,6 +14,7 @@ func (c *Config) warn(progress Progress) {
 	if c.spawn == nil {
 		warnings = c.doubtExternalFaults()
 	}
+	warnings = append(warnings, c.doubtCallersForSpikes()...)
 	if c.args != nil {
 		warnings = append(warnings, c.args.Warnings()...)
 	}

@@ -53,6 +53,10 @@ fails the run. A TARGET after the script names the service whose servers the fau
 Load: without --rate it is a closed loop, in which each of --callers makes one call after another. With --rate it is an open loop: latency
 counts from when a call was due, which avoids coordinated omission.
 
+Spikes: --spike 2000@10s+5s raises the rate to 2000 calls per second after 10 s, for 5 s. The service need not keep up, but it must recover,
+so --slo needs a condition on recovery or on [after spike]. The report treats a spike like a fault. Its recovery time counts from its start,
+and the phase "after spike" begins --settle after its end. Set --callers to the spike's rate times --timeout.
+
 Workloads: add, echo:SIZE, oneway, and the name server's lookup and register; or a weighted mix: add=3,echo:1KiB=1.
 publish[:SIZE] needs no TARGET: it publishes to a temporary durable topic, and measures the latency to a subscriber.
 
@@ -95,7 +99,7 @@ sustained, or if the ledger shows lost or duplicated calls that neither --contra
 --control localhost:9094 serves PYRO:loadtest.control@localhost:9094, without authentication. Its method phase(NAME) starts a phase and returns
 the results of the previous one, and stop() ends the load.
 
-A scenario file has the flags' names as keys; fault, command, next, ready and baseline are lists, and script names a script. Flags override it.
+A scenario file has the flags' names as keys; fault, spike, command, next, ready and baseline are lists, and script names a script. Flags override it.
 It has no keys for the files of reports, nor for the flags that only "loadtest capacity" has.`,
 		Example: `  # test servers, of which one is killed, and then the leader of the nodes
   pyro-cluster loadtest run --spawn nodes=3,replicas=3 --rate 200 --callers 500 \
@@ -149,6 +153,7 @@ func splitScript(args []string) (script string, rest []string) {
 func (f *runFlags) add(flags *pflag.FlagSet) {
 	f.addShared(flags)
 	flags.StringVar(&f.Rate, "rate", "", "open loop at this `rate` in calls per second, or steps such as 1000:10s,5000:10s")
+	flags.StringArrayVar(&f.Spike, "spike", nil, "`RATE@WHEN+DURATION`: raise the rate for a while, such as 2000@10s+5s; may be repeated")
 	flags.DurationVar(&f.Duration, "duration", f.Duration, "length of the measurement, unless --rate has steps")
 	flags.StringSliceVar(&f.Baseline, "baseline", nil, "first measure these baselines under the same load: `rawtcp,pyro5`")
 	flags.StringVar(&f.Control, "control", "", "serve the control object, which starts phases and stops the run, on `host:port`")
@@ -185,7 +190,7 @@ func (f *runFlags) addShared(flags *pflag.FlagSet) {
 	flags.StringArrayVar(&f.FaultExec, "fault-exec", nil, "`[ACTION=]COMMAND` that injects faults into external processes, such as 'ssh {host} systemctl kill -s {signal} pyro'; may be repeated")
 	flags.DurationVar(&f.FaultTimeout, "fault-timeout", f.FaultTimeout, "timeout of each --fault-exec command; above 30s, also the time that a spawned program gets after SIGTERM")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "print what the faults would do to an external target, and exit")
-	flags.DurationVar(&f.Settle, "settle", f.Settle, "time after a fault's end that still belongs to its phase")
+	flags.DurationVar(&f.Settle, "settle", f.Settle, "time after the end of a fault or spike that still belongs to its phase")
 	flags.StringVar(&f.SLO, "slo", "", "`conditions` that must hold: p99<5ms,errors<0.01%,twice=0,lost=0")
 	flags.StringVar(&f.Python, "python", f.Python, "`program` for scripts, and for Python test servers and clients; it needs Pyro5, and for some pyro_cluster")
 	flags.StringVar(&f.Logs, "logs", "", "keep the output of a script and of the processes that --spawn starts in this `directory`")

@@ -40,6 +40,7 @@ const (
 // normalService describes the intervals before the first fault.
 type normalService struct {
 	load       Load
+	hasSpikes  bool // all steps of the load that are higher than the first are spikes
 	intervals  []Interval
 	latency    Latency // latency over all these intervals
 	errorRate  float64 // share of failed calls
@@ -49,7 +50,7 @@ type normalService struct {
 
 // normalService returns false if no call succeeded before the first fault.
 func (r *Report) normalService() (normal normalService, known bool) {
-	normal = normalService{load: r.Load, intervals: r.intervalsEnding(math.Inf(-1), r.Faults[0].At)}
+	normal = normalService{load: r.Load, hasSpikes: r.hasSpikes(), intervals: r.intervalsEnding(math.Inf(-1), r.Faults[0].At)}
 	var latencies []Latency
 	var good, failed, replies, longestGap float64
 	for _, v := range normal.intervals {
@@ -238,7 +239,12 @@ func (n normalService) symptoms() []symptom {
 // starvation is the symptom of an interval with under half of the normal replies.
 func (n normalService) starvation(v Interval) tally {
 	length := max(0, min(v.To, n.load.end())-max(v.From, n.load.From))
-	expected := n.expectedRate(v.From+length/2) * length
+	rate := n.expectedRate(v.From + length/2)
+	if n.hasSpikes {
+		// The replies follow a spike only after the latency of a call, which would make a slow method look starved.
+		rate = min(rate, n.expectedRate(0))
+	}
+	expected := rate * length
 	return outcome(float64(v.replies()) < expected/extremeFactor, min(length/trialSeconds, expected))
 }
 

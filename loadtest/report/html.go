@@ -63,6 +63,7 @@ var pageFuncs = template.FuncMap{
 	"gap":       Counts.gapCell,
 	"firstGood": Phase.firstGoodCell,
 	"recovery":  Fault.recoveryCell,
+	"target":    (*Report).targetCell,
 	"took":      Replacement.tookCell,
 	"rareWorks": (*Report).noteOnRareWorks,
 	"byRate":    Search.byRate,

@@ -23,7 +23,8 @@ import (
 // a fault that it overlaps.  That goes by the generators' clocks, or by the time since each began to
 // record if several have injected faults.  An offset of more than an interval is noted as a problem.
 //
-// Faults that several generators report are kept once.
+// Faults that several generators report are kept once.  All generators must have their spikes at the same
+// times, and a spike lasts from its earliest start to its latest end.
 // Environment, command, seed and start are those of the first report.  Baselines are
 // left out, as they ran on the generators one by one.  The conditions of the SLO are evaluated anew
 // for the sum.  The sum is OK if they hold and no generator had a problem that failed its run.  Up to
@@ -201,13 +202,23 @@ func (m *merger) faults() {
 				return o.Spec == f.Spec && o.Round == f.Round && slices.Equal(o.Targets, f.Targets)
 			}
 			if i := slices.IndexFunc(m.sum.Faults, same); i >= 0 {
-				m.sum.Faults[i].Stragglers = slices.Concat(m.sum.Faults[i].Stragglers, f.Stragglers)
+				m.sum.Faults[i].add(f)
 			} else {
 				m.sum.Faults = append(m.sum.Faults, f)
 			}
 		}
 	}
 	slices.SortStableFunc(m.sum.Faults, func(a, b Fault) int { return cmp.Compare(a.At, b.At) })
+}
+
+// add adds another generator's entry for the same fault.
+func (f *Fault) add(other Fault) {
+	f.Stragglers = slices.Concat(f.Stragglers, other.Stragglers)
+	if f.isSpike() {
+		// The calls of the earliest spike must not count as normal service, or a slow service would pass as recovered.
+		f.At = min(f.At, other.At)
+		f.Healed = max(f.Healed, other.Healed)
+	}
 }
 
 func (m *merger) problems() {

@@ -11,12 +11,12 @@ import (
 
 // align puts the reports on the time axis of the first.  If one generator has injected the faults, and the
 // others have only made load, it becomes the first, and gives its phases and its SLO to the others.
-// The reports themselves are not changed.
+// Without faults, the generator that began its spikes first takes that role.  The reports themselves are not changed.
 func align(reports []*Report) ([]*Report, error) {
 	if hasSeveralInjectors(reports) {
 		return reports, nil // each has scheduled the faults by its own recording
 	}
-	leading := max(0, slices.IndexFunc(reports, hasFaults))
+	leading := leadingReport(reports)
 	first := reports[leading]
 	aligned := []*Report{first}
 	for i, r := range reports {
@@ -37,11 +37,31 @@ func align(reports []*Report) ([]*Report, error) {
 	return aligned, nil
 }
 
+// leadingReport returns the index of the report whose times and phases the sum gets.
+func leadingReport(reports []*Report) int {
+	if injector := slices.IndexFunc(reports, isInjector); injector >= 0 {
+		return injector
+	}
+	// With the phases of a later generator, the spikes of the others would begin in the phase "before".
+	earliest := max(0, slices.IndexFunc(reports, (*Report).hasSpikes))
+	for i, r := range reports {
+		if offset, _ := r.offsetFrom(reports[earliest]); r.hasSpikes() && offset < 0 {
+			earliest = i
+		}
+	}
+	return earliest
+}
+
 func hasFaults(r *Report) bool { return len(r.Faults) > 0 }
 
+// isInjector reports whether a generator has injected faults.  Spikes do not count, since every generator makes them.
+func isInjector(r *Report) bool {
+	return slices.ContainsFunc(r.Faults, func(f Fault) bool { return !f.isSpike() })
+}
+
 func hasSeveralInjectors(reports []*Report) bool {
-	first := slices.IndexFunc(reports, hasFaults)
-	return first >= 0 && slices.ContainsFunc(reports[first+1:], hasFaults)
+	first := slices.IndexFunc(reports, isInjector)
+	return first >= 0 && slices.ContainsFunc(reports[first+1:], isInjector)
 }
 
 // offsetFrom returns how much later than that of another run the recording began.  Reports of releases up
@@ -53,7 +73,7 @@ func (r *Report) offsetFrom(other *Report) (offset time.Duration, isExact bool) 
 	return r.RecordingStarted.Sub(other.RecordingStarted), true
 }
 
-// shift moves the load and the intervals by some seconds.
+// shift moves the load, its spikes and the intervals by some seconds.
 func (r *Report) shift(offset float64) {
 	move := func(intervals []Interval) {
 		for i := range intervals {
@@ -63,6 +83,13 @@ func (r *Report) shift(offset float64) {
 	}
 	r.Load.From += offset
 	r.Load.To = r.Load.end() + offset
+	for i := range r.Faults {
+		f := &r.Faults[i]
+		f.At = max(0, f.At+offset)
+		if f.Healed >= 0 {
+			f.Healed = max(0, f.Healed+offset)
+		}
+	}
 	move(r.Intervals)
 	for _, w := range r.Works {
 		move(w.Intervals)
@@ -89,6 +116,9 @@ func (r *Report) takePhasesOf(other *Report) error {
 		return nil
 	}
 	r.Stragglers = nil // stragglers refer to the original phases
+	for i := range r.Faults {
+		r.Faults[i].Stragglers = nil
+	}
 	for i, v := range r.Intervals {
 		r.Intervals[i].Phase = other.Intervals[other.placeOf(v)].Phase
 	}
@@ -96,12 +126,23 @@ func (r *Report) takePhasesOf(other *Report) error {
 	if r.Phases, err = r.addUpPhases(other.Phases); err != nil {
 		return err
 	}
-	if len(r.SLO) == 0 {
+	if r.yieldsSLOTo(other) {
+		r.SLO = nil
 		for _, check := range other.SLO {
 			r.SLO = append(r.SLO, Check{Want: check.Want, OK: true}) // the sum is evaluated anew
 		}
 	}
 	return nil
+}
+
+// yieldsSLOTo reports whether the SLO of the leading generator replaces this one's.  A generator with spikes must
+// have an SLO, but it cannot name the phases of faults that only the other injects.  So its SLO may be a subset.
+func (r *Report) yieldsSLOTo(leading *Report) bool {
+	isMissing := func(own Check) bool {
+		return !slices.ContainsFunc(leading.SLO, func(c Check) bool { return c.Want == own.Want })
+	}
+	isSubset := !slices.ContainsFunc(r.SLO, isMissing)
+	return len(r.SLO) == 0 || (r.hasSpikes() && isInjector(leading) && isSubset)
 }
 
 // placeOf returns the index of the interval in which the calls of another generator's interval count.  If

@@ -193,7 +193,7 @@ func (v Interval) replies() int64 {
 
 func (v Interval) middle() float64 { return (v.From + v.To) / 2 }
 
-// Fault is a fault that was injected.
+// Fault is a fault that was injected, or a spike of the load, whose Spec is such as "spike@10s+5s".
 type Fault struct {
 	Spec     string   `json:"spec"`
 	Round    int      `json:"round"`

@@ -249,7 +249,7 @@ func (r *Report) textFaults(b *strings.Builder) {
 	t := table{left: 2}
 	t.add("fault", "target", "at", "took", "healed at", "took", "recovery")
 	for _, f := range r.Faults {
-		row := []string{plain(f.label()), shorten(plain(strings.Join(f.Targets, ", ")), 40), formatSeconds(f.At), formatMillis(f.TookMS)}
+		row := []string{plain(f.label()), shorten(plain(r.targetCell(f)), 40), formatSeconds(f.At), formatMillis(f.TookMS)}
 		if f.Healed >= 0 {
 			row = append(row, formatSeconds(f.Healed), formatMillis(f.HealedMS))
 		} else {

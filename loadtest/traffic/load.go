@@ -27,6 +27,9 @@ type Load struct {
 	// Seed determines the order of the workloads in a mix: for each caller in a closed loop, and
 	// overall in an open one.
 	Seed uint64
+	// MayQueue reports whether the target need not keep up with a call that is due at this time of the
+	// recording.  Such calls do not count for [Summary].Growth.  It is called concurrently; nil means none.
+	MayQueue func(due time.Duration) bool
 }
 
 // Bounds of a Load.  They keep sums of durations and numbers of calls far from overflow, and a typo

@@ -193,6 +193,12 @@ func (g *generator) openLoop(ctx context.Context) Summary {
 	return s
 }
 
+// watchesBacklog reports whether a call that is due at this time counts in the test for a growing backlog.
+func (g *generator) watchesBacklog(due time.Duration) bool {
+	mayQueue := g.load.MayQueue != nil && g.load.MayQueue(due)
+	return g.backlog != nil && !mayQueue
+}
+
 // neededCallers returns the lower of two upper bounds.  The queue gives a close one after a stall, and
 // Little's law if the callers were too few all along.
 func (g *generator) neededCallers(longestQueue int64) int {
@@ -295,7 +301,7 @@ func (c *caller) call(ctx context.Context, work int, due, begin time.Duration) t
 		c.recordWarmup(ctx, work, res.failure(), end)
 		return end
 	}
-	if c.g.backlog != nil && ctx.Err() == nil {
+	if c.g.watchesBacklog(due) && ctx.Err() == nil {
 		c.g.backlog.add(due, end)
 		if c.g.workBacklogs != nil {
 			c.g.workBacklogs[work].add(due, end)

@@ -1,6 +1,7 @@
 package script
 
 import (
+	"slices"
 	"sync"
 	"time"
 )
@@ -28,6 +29,16 @@ type Usage struct {
 	Saturated bool          // whether any process was saturated
 	CPU       time.Duration // the total of all processes
 	PeakShare float64       // the highest share of one core that a process used in a window
+
+	saturatedAt []time.Time // the middle of each saturated window
+}
+
+// WasSaturated reports whether a process was saturated in a window that lies mostly between two times.
+func (u Usage) WasSaturated(from, to time.Time) bool {
+	if to.Sub(from) < window { // a shorter time may not contain the middle of any window
+		from, to = from.Add(-window/2), to.Add(window/2)
+	}
+	return slices.ContainsFunc(u.saturatedAt, func(at time.Time) bool { return !at.Before(from) && !at.After(to) })
 }
 
 // meter evaluates one process by the replies to its tasks.  The zero value ignores them until start is
@@ -40,9 +51,10 @@ type meter struct {
 	cpuBefore      float64   // the process's CPU seconds at the start of the window
 	tasks, delayed int       // counts for the current window
 
-	windows, saturatedWindows int
-	stretch, longestStretch   int // numbers of consecutive saturated windows
-	cpu, peakShare            float64
+	windows                 int
+	saturatedAt             []time.Time // the middle of each saturated window
+	stretch, longestStretch int         // numbers of consecutive saturated windows
+	cpu, peakShare          float64
 }
 
 func (m *meter) start() {
@@ -80,7 +92,7 @@ func (m *meter) endWindowLocked(now time.Time, cpu float64) {
 
 	m.windows++
 	if share >= busyCPU || 2*m.delayed > m.tasks {
-		m.saturatedWindows++
+		m.saturatedAt = append(m.saturatedAt, now.Add(-now.Sub(m.from)/2))
 		m.stretch++
 		m.longestStretch = max(m.longestStretch, m.stretch)
 	} else {
@@ -93,10 +105,12 @@ func (m *meter) endWindowLocked(now time.Time, cpu float64) {
 func (m *meter) usage() Usage {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	isOften := float64(m.saturatedWindows) > saturatedShare*float64(m.windows)
+	isOften := float64(len(m.saturatedAt)) > saturatedShare*float64(m.windows)
 	return Usage{
 		Saturated: isOften || m.longestStretch >= saturatedStretch,
 		CPU:       time.Duration(m.cpu * float64(time.Second)),
 		PeakShare: m.peakShare,
+
+		saturatedAt: slices.Clone(m.saturatedAt),
 	}
 }

@@ -19,6 +19,27 @@ func repeat(s second, n int) (seconds []second) {
 	return seconds
 }
 
+func TestShortSaturationHasATime(t *testing.T) {
+	t.Parallel()
+	at := func(seconds float64) time.Time { return time.UnixMilli(int64(1e3 * seconds)) }
+	var m meter
+	m.start()
+	cpu := 0.0
+	for i := range 20 {
+		cpu += 0.2
+		if i == 11 {
+			cpu += 0.75
+		}
+		m.add(at(float64(i)), time.Millisecond, reply{CPU: cpu})
+	}
+	usage := m.usage()
+	for times, want := range map[[2]float64]bool{{10, 12}: true, {10.1, 10.3}: true, {5, 10}: false, {11, 15}: false} {
+		if got := usage.WasSaturated(at(times[0]), at(times[1])); got != want || usage.Saturated {
+			t.Errorf("%v: got %v, and %+v", times, got, usage)
+		}
+	}
+}
+
 func TestSaturation(t *testing.T) {
 	t.Parallel()
 	const ms = time.Millisecond

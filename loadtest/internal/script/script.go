@@ -253,6 +253,7 @@ func (s *Script) Usage() Usage {
 		all.Saturated = all.Saturated || one.Saturated
 		all.CPU += one.CPU
 		all.PeakShare = max(all.PeakShare, one.PeakShare)
+		all.saturatedAt = append(all.saturatedAt, one.saturatedAt...)
 	}
 	return all
 }
