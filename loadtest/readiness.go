@@ -59,6 +59,20 @@ func (w *testbed) runningCopies(p *program) []*programCopy {
 	return slices.DeleteFunc(w.copiesOf(p), func(c *programCopy) bool { return len(w.running([]string{c.name})) == 0 })
 }
 
+// countedCopies returns the copies that must each have a server or worker before the awaited ones count as ready.
+// These are the running copies, and the awaited ones even if a fault has paused them since the check began.  A paused
+// copy also counts if it is newer than all awaited ones, because its worker would pass for one of theirs.
+func (w *testbed) countedCopies(awaited []*programCopy) []*programCopy {
+	newest := slices.MinFunc(awaited, newestFirst)
+	return slices.DeleteFunc(w.copiesOf(newest.program), func(c *programCopy) bool {
+		isRunning := len(w.running([]string{c.name})) == 1
+		isNewer := newestFirst(c, newest) < 0 && !w.isDown(c.name)
+		return !isRunning && !isNewer && !slices.Contains(awaited, c)
+	})
+}
+
+func newestFirst(a, b *programCopy) int { return b.latest.Load().at.Compare(a.latest.Load().at) }
+
 // awaitReady repeats a check of a program until it passes.
 func (w *testbed) awaitReady(ctx context.Context, p *program, check func() (suspect *programCopy, err error)) error {
 	began := time.Now()
@@ -100,8 +114,8 @@ func (w *testbed) checkCopies(ctx context.Context, p *program, copies []*program
 		return nil, nil
 	}
 	// The nodes do not know which copy a worker is, so all are counted.
-	running := w.runningCopies(p)
-	slices.SortFunc(running, func(a, b *programCopy) int { return b.latest.Load().at.Compare(a.latest.Load().at) })
+	running := w.countedCopies(copies)
+	slices.SortFunc(running, newestFirst)
 	workers := countWorking(running, w.workers(ctx, p.name))
 	if workers >= len(running) {
 		return nil, nil
@@ -128,12 +142,14 @@ func (w *testbed) copiesWithoutServer(ctx context.Context, copies []*programCopy
 		return copies
 	}
 	idle, _ := w.unmatched(ctx, copies, servers)
-	running := w.runningCopies(copies[0].program)
+	running := w.countedCopies(copies)
 	if len(idle) == 0 || len(servers) < len(running) {
 		return idle
 	}
-	// Servers in containers have no owner, so they can only be counted.
-	allIdle, unowned := w.unmatched(ctx, running, servers)
+	// Servers in containers have no owner, so they can only be counted.  The server of a copy that a fault
+	// has just hit may still have answered, and must not pass for one of those.
+	allIdle, unowned := w.unmatched(ctx, w.copiesOf(copies[0].program), servers)
+	allIdle = slices.DeleteFunc(allIdle, func(c *programCopy) bool { return !slices.Contains(running, c) })
 	if len(unowned) >= len(allIdle) && slices.ContainsFunc(unowned, isNew) {
 		return nil
 	}

@@ -1,0 +1,103 @@
+package loadtest
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/tier"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/fault"
+)
+
+// hangingRestart is a testbed with two copies of a program.  The first was killed, and hangs at its restart.
+type hangingRestart struct {
+	testbedInjector
+	healed  chan error // gets the result of healing the kill
+	release func()     // lets the copy start
+}
+
+func newHangingRestart(t *testing.T, name string) hangingRestart {
+	u := newUserPrograms(t)
+	lock := filepath.Join(u.dir, "lock")
+	_, command, _ := strings.Cut(u.command(name), "=")
+	w := testbedOf(t, config(t, func(s *Settings) {
+		s.Call, s.Spawn = "PYRONAME:shop pid", "nodes=1,"+name+"=2"
+		s.Commands = []string{fmt.Sprintf("%s=while [ -e %s{copy} ]; do sleep 0.1; done; %s", name, lock, command)}
+	}))
+	if err := os.WriteFile(lock+"1", nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	h := hangingRestart{testbedInjector: testbedInjector{testbed: w}, healed: make(chan error, 1)}
+	h.release = func() { os.Remove(lock + "1") }
+	heal := h.inject(t, fault.Kill, name+"1")
+	go func() { h.healed <- heal(t.Context()) }()
+	for w.isDown(name + "1") {
+		time.Sleep(time.Millisecond)
+	}
+	return h
+}
+
+func (h hangingRestart) inject(t *testing.T, kind fault.Kind, name string) (heal func(context.Context) error) {
+	t.Helper()
+	heal, err := h.Inject(t.Context(), fault.Spec{Kind: kind, Duration: time.Second}, name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return heal
+}
+
+// restartWorker returns when a new process of a copy has joined its consumer group.
+func (h hangingRestart) restartWorker(t *testing.T, c *programCopy) {
+	t.Helper()
+	h.inject(t, fault.Kill, c.name)
+	if err := h.launch(t.Context(), c); err != nil {
+		t.Fatal(err)
+	}
+	h.mark(h.down, c.name, false)
+	for began := time.Now(); countWorking([]*programCopy{c}, h.workers(t.Context(), c.program.name)) == 0; time.Sleep(readyPoll) {
+		if time.Since(began) > time.Minute {
+			t.Fatalf("%s has not joined", c.name)
+		}
+	}
+}
+
+// awaitHealed lets the copy start, and waits until it is ready.
+func (h hangingRestart) awaitHealed(t *testing.T) {
+	t.Helper()
+	h.release()
+	if err := <-h.healed; err != nil {
+		t.Error(err)
+	}
+}
+
+// A pause may hit between the test whether a copy runs and the check whether it serves.
+func TestPauseDoesNotMakeAHangingCopyReady(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	for _, name := range []string{"shop", "worker"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			h := newHangingRestart(t, name)
+			hanging, other := h.copies[0], h.copies[1]
+			if name == "worker" { // only a worker that has joined later can pass for the hanging copy's
+				h.restartWorker(t, other)
+			}
+			for _, paused := range [][]*programCopy{{hanging, other}, {other}, {hanging}} {
+				for _, c := range paused {
+					h.mark(h.paused, c.name, true) // the signal follows the mark, so the process still answers
+				}
+				if _, err := h.checkCopies(t.Context(), hanging.program, []*programCopy{hanging}, nil); err == nil {
+					t.Errorf("%s counts as ready while %v are being paused", hanging.name, namesOf(paused))
+				}
+				for _, c := range paused {
+					h.mark(h.paused, c.name, false)
+				}
+			}
+			h.awaitHealed(t)
+		})
+	}
+}
