@@ -31,7 +31,7 @@ func (w testbedInjector) Resolve(ctx context.Context, s fault.Spec, rng *rand.Ra
 	}
 	for _, p := range w.cfg.programs {
 		if s.Target == p.name {
-			return oneOf(w.running(namesOf(w.copiesOf(p))), rng, "no copy of "+p.name+" runs")
+			return oneOf(w.preferReady(namesOf(w.copiesOf(p))), rng, "no copy of "+p.name+" runs")
 		}
 	}
 	servers, nodes := w.cfg.processesOf(targetReplicas), w.cfg.processesOf(targetNodes)
@@ -39,7 +39,7 @@ func (w testbedInjector) Resolve(ctx context.Context, s fault.Spec, rng *rand.Ra
 	case targetPrimary:
 		return w.primary(ctx)
 	case targetReplica:
-		return oneOf(w.running(servers), rng, "no object server runs")
+		return oneOf(w.preferReady(servers), rng, "no object server runs")
 	case targetReplicas:
 		return someOf(w.running(servers), "no object server runs")
 	case targetNodes:
@@ -69,6 +69,20 @@ func (w *testbed) running(names []string) []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(names), func(n string) bool { return w.down[n] || w.paused[n] })
+}
+
+// preferReady returns the running processes that are not restarting, or all running ones if there is no such process.
+// A fault that hits a process which does not serve yet would test nothing.
+func (w *testbed) preferReady(names []string) []string {
+	running := w.running(names)
+	ready := slices.DeleteFunc(slices.Clone(running), func(name string) bool {
+		c := w.copyNamed(name)
+		return c != nil && c.latest.Load().restarting.Load()
+	})
+	if len(ready) == 0 {
+		return running
+	}
+	return ready
 }
 
 func (w testbedInjector) byRole(ctx context.Context, role string, rng *rand.Rand) ([]string, error) {
@@ -172,6 +186,9 @@ func (w testbedInjector) restart(ctx context.Context, c *programCopy) error {
 	if err := w.launch(ctx, c); err != nil {
 		return err
 	}
+	launched := c.latest.Load()
+	launched.restarting.Store(true)
+	defer launched.restarting.Store(false)
 	w.mark(w.down, c.name, false)
 	err := w.awaitCopy(ctx, c, nil)
 	if w.programExit() != nil {

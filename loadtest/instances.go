@@ -40,6 +40,7 @@ type launch struct {
 	at          time.Time
 	stopTimeout time.Duration
 	ending      atomic.Bool   // true once the run has asked the process to exit
+	restarting  atomic.Bool   // true from the restart after a fault until the process is ready
 	evaluated   chan struct{} // closed when the process is gone and any failure is recorded
 }
 

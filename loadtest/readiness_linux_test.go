@@ -3,8 +3,11 @@ package loadtest
 import (
 	"context"
 	"fmt"
+	"maps"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -100,4 +103,37 @@ func TestPauseDoesNotMakeAHangingCopyReady(t *testing.T) {
 			h.awaitHealed(t)
 		})
 	}
+}
+
+func TestRandomTargetIsReadyIfAnyIs(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	h := newHangingRestart(t, "shop")
+	expect := func(want string, targets ...string) {
+		t.Helper()
+		for _, target := range targets {
+			chosen := map[string]bool{}
+			for seed := range uint64(20) {
+				names, err := h.Resolve(t.Context(), fault.Spec{Kind: fault.Kill, Target: target}, rand.New(rand.NewPCG(seed, 1)))
+				if err != nil {
+					t.Fatal(err)
+				}
+				chosen[strings.Join(names, "+")] = true
+			}
+			if got := strings.Join(slices.Sorted(maps.Keys(chosen)), " "); got != want {
+				t.Errorf("%s chooses among %q, want %q", target, got, want)
+			}
+		}
+	}
+	expect("shop2", "shop", "replica")
+	expect("shop1", "shop1")
+	expect("shop1+shop2", "replicas")
+
+	resume := h.inject(t, fault.Pause, "shop2")
+	expect("shop1", "shop", "replica")
+	if err := resume(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	h.awaitHealed(t)
+	expect("shop1 shop2", "shop", "replica")
 }
