@@ -171,8 +171,8 @@ func (w testbedInjector) awaitNode(ctx context.Context, i int) error {
 		case <-w.loadEnded:
 		case <-ctx.Done():
 		}
-		if deadline.Sleep(ctx, w.readyTimeout) {
-			cancel(fmt.Errorf("waited for %v after the load", w.readyTimeout))
+		if deadline.Sleep(ctx, readyTimeout) {
+			cancel(fmt.Errorf("waited for %v after the load", readyTimeout))
 		}
 	}()
 	return w.nodes.AwaitReady(ctx, i)

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	readyTimeout = time.Minute // time for a program to become ready
+	readyTimeout = time.Minute // time for a node to become ready, and the default for a program
 	readyPoll    = 100 * time.Millisecond
 	probeTimeout = 2 * time.Second // limit for one request to a node or program
 )
@@ -88,7 +88,7 @@ func (w *testbed) awaitReady(ctx context.Context, p *program, check func() (susp
 			began = time.Now()
 		}
 		if time.Since(began) > w.readyTimeout {
-			return fmt.Errorf("%s is not ready after %v: %w%s; %s", p.name, w.readyTimeout, err, w.knownReasons(ctx, p.name), suspect.logEnd())
+			return fmt.Errorf("%s is not ready after %v (--ready-timeout): %w%s; %s", p.name, w.readyTimeout, err, w.knownReasons(ctx, p.name), suspect.logEnd())
 		}
 		if !deadline.Sleep(ctx, readyPoll) {
 			return fmt.Errorf("%s is not ready: %w", p.name, context.Cause(ctx))

@@ -137,3 +137,15 @@ func TestRandomTargetIsReadyIfAnyIs(t *testing.T) {
 	h.awaitHealed(t)
 	expect("shop1 shop2", "shop", "replica")
 }
+
+func TestReadyTimeoutLimitsTheStart(t *testing.T) {
+	t.Parallel()
+	s, err := scenarioOf(t, "call: PYRONAME:shop pid\nspawn: nodes=1,shop=1\ncommand: shop=sleep 600\nready-timeout: 300ms\n")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = Run(t.Context(), config(t, func(defaults *Settings) { *defaults = s }), &notes{t: t})
+	if err == nil || !strings.Contains(err.Error(), "shop is not ready after 300ms (--ready-timeout)") {
+		t.Errorf("got %v", err)
+	}
+}

@@ -33,6 +33,7 @@ type Settings struct {
 	Commands     []string      `yaml:"command"`
 	Next         []string      `yaml:"next"`
 	Ready        []string      `yaml:"ready"`
+	ReadyTimeout time.Duration `yaml:"ready-timeout"` // time that a program gets at each start; 0 means a minute
 	Replicated   bool          `yaml:"replicated"`
 	NS           []string      `yaml:"ns"`
 	Work         string        `yaml:"work"`
@@ -159,7 +160,7 @@ func (s Settings) checkNumbers() error {
 		value, low time.Duration
 	}{
 		{"duration", s.Duration, 1}, {"warmup", s.Warmup, 0}, {"drain", s.Drain, 0}, {"timeout", s.Timeout, 1}, {"silence-timeout", s.Silence, 0},
-		{"settle", s.Settle, 0}, {"interval", s.Interval, 0}, {"fault-timeout", s.FaultTimeout, 1},
+		{"settle", s.Settle, 0}, {"interval", s.Interval, 0}, {"fault-timeout", s.FaultTimeout, 1}, {"ready-timeout", s.ReadyTimeout, 0},
 	} {
 		if n.value < n.low {
 			errs = append(errs, fmt.Errorf("--%s is %v: give a time such as 10s", n.flag, n.value))
@@ -194,6 +195,9 @@ func (c *Config) checkSecurity() error {
 func (c *Config) parseTarget(value func(string) any) error {
 	if err := c.parseSpawn(!c.hasScript()); err != nil {
 		return err
+	}
+	if c.ReadyTimeout > 0 && !c.hasPrograms() {
+		return errors.New("--ready-timeout is for your own programs that --spawn starts: add --spawn nodes=3,NAME=COPIES, or leave it out")
 	}
 	if c.hasScript() {
 		return c.parseScriptTarget()

@@ -77,6 +77,8 @@ func TestBadSettings(t *testing.T) {
 		{"two commands for all", func(s *Settings) { s.FaultExec = []string{"a", "b"} }, `--fault-exec "b" is the second command for every action`},
 		{"two commands for one", func(s *Settings) { s.FaultExec = []string{"start=a", "start=b"} }, "--fault-exec has two commands for start"},
 		{"unknown placeholder", func(s *Settings) { s.FaultExec = []string{"ssh {hots} ${host}"} }, "there is no {hots}: use {host}, {port}"},
+		{"time to get ready without programs", func(s *Settings) { s.ReadyTimeout = time.Hour }, "--ready-timeout is for your own programs"},
+		{"negative time to get ready", func(s *Settings) { s.ReadyTimeout = -time.Second }, "--ready-timeout is -1s"},
 		{"no time for commands", func(s *Settings) { s.FaultTimeout = 0 }, "--fault-timeout is 0s"},
 		{"commands for what is started", func(s *Settings) { s.Target, s.Spawn, s.FaultExec = "", "nodes=1", []string{"x"} }, "leave out one of them"},
 		{"TLS of what is started", func(s *Settings) { s.Target, s.Spawn, s.Nodes.Handshake = "", "nodes=1", "secret" }, "--spawn starts servers without TLS and secret"},

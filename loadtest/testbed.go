@@ -1,6 +1,7 @@
 package loadtest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -35,8 +36,8 @@ type testbed struct {
 
 	copies       []*programCopy // instances of the user's programs
 	replicated   *program       // the program with a primary; nil unless a fault targets the primary
-	readyTimeout time.Duration
-	abort        func(error) // cuts the run short
+	readyTimeout time.Duration  // time for a program to become ready
+	abort        func(error)    // cuts the run short
 
 	mu       sync.Mutex // protects the maps, exited and nodeLink; not held while a process starts or ends
 	down     map[string]bool
@@ -71,7 +72,8 @@ type nodeLinks struct{ clients, nodes *link.Proxy }
 // startTestbed starts everything.  The caller calls close, also after an error.  abort is called when
 // a program exits by itself.
 func startTestbed(ctx context.Context, cfg *Config, abort func(error)) (*testbed, error) {
-	w := &testbed{cfg: cfg, abort: abort, readyTimeout: readyTimeout, down: map[string]bool{}, paused: map[string]bool{}}
+	w := &testbed{cfg: cfg, abort: abort, down: map[string]bool{}, paused: map[string]bool{}}
+	w.readyTimeout = cmp.Or(cfg.ReadyTimeout, readyTimeout)
 	var err error
 	if w.dir, err = spawn.TempDir("pyro-cluster-loadtest-"); err != nil {
 		return w, err

@@ -66,7 +66,7 @@ file's lines in turn). Spaces separate them, except inside a JSON value or singl
 Your own programs: --spawn nodes=3,bank=3 --command 'bank=python bank.py' runs three copies of a shell command, with the nodes' address in
 PCLUSTER_NS. Programs start in the order of --spawn. One is ready when the group, replicated object or consumer group of its name has a
 server or worker for each copy, or else when the URL of --ready NAME=URL answers. In both flags, {copy} is the number of the copy. As a fault's
-target, bank is any one copy, and bank2 the second. A program that exits by itself fails the run.
+target, bank is any one copy, and bank2 the second. A program fails the run if it exits by itself, or is not ready within --ready-timeout.
 
 Replicated objects: --spawn replicated-python=3 starts a counter on stock Pyro5 servers, and replicated=3 one in Go. Further keys are
 mode=primary or active, state=SIZE, and library=pyro_cluster for pc.serve. In your own deployment, start "loadtest serve --replicated MODE"
@@ -170,6 +170,7 @@ func (f *runFlags) addShared(flags *pflag.FlagSet) {
 	flags.StringArrayVar(&f.Commands, "command", nil, "`NAME=COMMAND`: the shell command of a program that --spawn names; may be repeated")
 	flags.StringArrayVar(&f.Next, "next", nil, "`NAME=COMMAND`: the shell command of a program's next version, which the fault rollout deploys; may be repeated")
 	flags.StringArrayVar(&f.Ready, "ready", nil, "`NAME=URL`, with http, https or tcp, that answers once a program is ready, if the nodes cannot tell; may be repeated")
+	flags.DurationVar(&f.ReadyTimeout, "ready-timeout", 0, "time that a spawned program gets to be ready, at each start (default 1m)")
 	flags.BoolVar(&f.Replicated, "replicated", false, "TARGET is the replicated counter, whose state holds the ledger")
 	flags.StringVar(&f.Work, "work", f.Work, "`workload`: add, echo:SIZE, oneway, read, publish[:SIZE], lookup, register, or a mix")
 	flags.StringSliceVar(&f.Client, "client", nil, "`libraries` that make the calls, in turn: go, python-threads, python-asyncio (default: go)")
