@@ -46,7 +46,7 @@ func loadtestSections(own section) []section {
 	return []section{
 		{"Basics", []string{"rate", "duration", "callers", "slo", "scenario"}},
 		{"Processes to start", []string{"spawn", "command", "next", "ready", "ready-timeout", "logs"}},
-		{"Faults", []string{"fault", "settle", "fault-exec", "fault-timeout", "dry-run"}},
+		{"Faults", []string{"fault", "spike", "settle", "fault-exec", "fault-timeout", "dry-run"}},
 		{"Reports", []string{"html", "json", "junit", "name", "interval"}},
 		{"Load generator", []string{"warmup", "drain", "seed", "python", "processes"}},
 		{"Workloads without a script", []string{"call", "string", "work", "replicated"}},
