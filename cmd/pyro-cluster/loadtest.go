@@ -86,11 +86,12 @@ Faults: KIND:TARGET@WHEN[+DURATION][,every=INTERVAL][,delay=TIME]
 Targets: replica (any object server), primary, leader, follower, replicas, nodes, all, a spawned process (replica2, python1, node3, bank2), or
 the id of your member or node.
 
-In your own deployment, network faults affect only the generator's connections, and process faults run your shell commands:
---fault-exec 'ssh {host} systemctl kill -s {signal} pyro'. Placeholders are {host}, {port}, {name}, {kind} (node or server), {signal} (KILL,
-TERM, STOP, CONT) and {action} (kill, stop, start, restart, pause, resume). Actions without a signal need their own command:
-'start=ssh {host} systemctl start pyro'. So do rollout and rollback, whose command replaces all copies. A fault with a duration is healed
-even if the run ends early. --dry-run prints the commands.
+In your own deployment, process faults run your shell commands: --fault-exec 'ssh {host} systemctl kill -s {signal} pyro'. Placeholders are
+{host}, {port}, {name}, {kind} (node or server), {signal} (KILL, TERM, STOP, CONT) and {action} (kill, stop, start, restart, pause, resume,
+partition, heal). Actions without a signal need their own command: 'start=ssh {host} systemctl start pyro'. So do rollout and rollback, whose
+command replaces all copies. A partition cuts a whole machine off if you give both 'partition=COMMAND' and 'heal=COMMAND'. Without them it
+affects only the generator's connections, as the other network faults do. A fault with a duration is healed even if the run ends early.
+--dry-run prints the commands.
 
 SLO: p50 p90 p95 p99 p99.9 p99.99 max gap errors rate, for the whole run, for phases (p99[before]<1ms) or for a task (p95{pay}<50ms); and twice
 lost phantom recovery delivery-p50 delivery-p99 delivery-max. Each takes < <= = >= or >. The exit code is 1 if a condition fails, if the rate is not
