@@ -272,6 +272,10 @@ func (r *run) reportScript(rep *report.Report, usage script.Usage) {
 	rep.Script = &report.Script{Path: c.Script, Processes: max(c.Processes, 1), WrongAnswers: s.WrongAnswers(), Checks: s.checks}
 	rep.Script.UnfinishedChecks = s.Checks[:len(s.Checks)-len(s.checks)] // the last one finishes first
 	rep.Warnings = append(rep.Warnings, s.coverage.warnings...)
+	for _, task := range s.TasksWithUnreadStreams() {
+		rep.Warnings = append(rep.Warnings, task+" returned a remote stream from which no item was requested, so the run has not tested "+
+			"the stream's items, and would miss its errors: read the stream in the task, as in list(stream)")
+	}
 	counts := s.Counts()
 	for i, task := range s.Tasks {
 		n := counts[task.Name]

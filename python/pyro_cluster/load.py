@@ -71,6 +71,9 @@ def task(
     If an `assert` in it fails, the service has given a wrong answer, which fails the run. Any other exception is an
     error, unless it is expected. The report and the SLO know the task by the name of the function.
 
+    A task must read the remote streams that it opens. If it returns one from which it has requested no item, the load
+    tester closes the stream and warns, because the server has not run the generator.
+
     Args:
         function: The function, if the decorator is used without parentheses.
         weight: The task's share of the load, relative to the other tasks.

@@ -33,6 +33,8 @@ type reply struct {
 	CPU     float64  `json:"cpu"`     // seconds that the process has used so far
 	Tasks   []Task   `json:"tasks"`
 	Checks  []string `json:"checks"`
+	// UnreadStream says that the task has returned a remote stream from which no item was requested.
+	UnreadStream bool `json:"unread_stream"`
 }
 
 // process is one Python that has imported the script.  It is safe for concurrent use.

@@ -139,6 +139,15 @@ def classify(error: BaseException, expected: tuple[type[BaseException], ...]) ->
     return {"outcome": "raised"} | describe(error)
 
 
+def close_if_unread(result: Any) -> bool:
+    """Close a remote stream from which no item was requested, and return whether the result was one."""
+    # This asks the class, since a proxy would ask its server for an attribute. Packages up to 0.9 lack the property.
+    is_unread: bool = hasattr(type(result), "_is_unread") and result._is_unread is True
+    if is_unread:
+        result.close()
+    return is_unread
+
+
 def run_task(name: str, seed: int) -> Message:
     task = load._tasks[name]
     try:
@@ -146,6 +155,8 @@ def run_task(name: str, seed: int) -> Message:
         if result is not None and inspect.iscoroutine(result):
             result.close()
             raise TypeError(f"the task {name} returned a coroutine, which nobody awaits: tasks cannot be async")
+        if result is not None and close_if_unread(result):
+            return {"outcome": "ok", "unread_stream": True}
     except BaseException as error:  # noqa: BLE001 (the generator counts every failure)
         return classify(error, task.expected)
     return {"outcome": "ok"}

@@ -56,13 +56,14 @@ type Script struct {
 	seeds  map[string]*rand.Rand
 	counts map[string]Counts
 	wrong  []report.WrongAnswer
+	unread map[string]bool // the tasks that have returned an unread stream
 }
 
 // Start starts the processes, and waits until each has imported the script.  The caller calls Close.
 func Start(ctx context.Context, opts Options) (*Script, error) {
 	s := &Script{
 		opts: opts, output: &output{show: opts.Show, log: opts.Log}, closing: make(chan struct{}),
-		seeds: map[string]*rand.Rand{}, counts: map[string]Counts{},
+		seeds: map[string]*rand.Rand{}, counts: map[string]Counts{}, unread: map[string]bool{},
 	}
 	if err := s.importScript(ctx); err != nil {
 		for _, p := range s.processes {
@@ -156,6 +157,9 @@ func (s *Script) Run(ctx context.Context, task string) Result {
 	counts := s.counts[task]
 	counts.add(r.Outcome)
 	s.counts[task] = counts
+	if r.UnreadStream {
+		s.unread[task] = true
+	}
 	return r.Result
 }
 
@@ -176,6 +180,14 @@ func (s *Script) WrongAnswers() []report.WrongAnswer {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Clone(s.wrong)
+}
+
+// TasksWithUnreadStreams returns the sorted names of the tasks that have returned a remote stream from which no
+// item was requested.
+func (s *Script) TasksWithUnreadStreams() []string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Sorted(maps.Keys(s.unread))
 }
 
 // Counts returns the outcomes so far, by task.

@@ -53,6 +53,7 @@ class AsyncRemoteIterator:
         self._id = stream_id
         self._free = [connection]  # popping it takes the connection atomically, also in __del__
         self._ended = False
+        self._was_item_requested = False
         member.streams[self._ticket] = method
         if self._session:
             self._session.join(self._ticket)
@@ -61,6 +62,7 @@ class AsyncRemoteIterator:
         return self
 
     async def __anext__(self) -> Any:
+        self._was_item_requested = True
         notice_fork()
         now = time.monotonic()
         deadline = now + self.timeout
@@ -182,6 +184,12 @@ class RemoteIterator:
             return run(self._items.__anext__())
         except StopAsyncIteration:
             raise StopIteration from None
+
+    # The load tester reads this (loadtest/internal/script/runner.py). Its release may differ, so keep the name.
+    @property
+    def _is_unread(self) -> bool:
+        """Whether the stream is open, and no item was requested from it."""
+        return not self._items._ended and not self._items._was_item_requested
 
     def close(self) -> None:
         """End the iteration, also for a thread that is waiting for an item."""

@@ -475,3 +475,52 @@ def test_a_fault_planted_in_the_example_is_found(tmp_path, file, edits, reason):
     done = subprocess.run(command, cwd=directory, env=env, capture_output=True, text=True, check=False)
     assert done.returncode == 1
     assert reason in " ".join(done.stdout.split() + done.stderr.split())
+
+
+class Writer:
+    def words(self):
+        yield from ["once", "upon"]
+
+    def broken(self):
+        raise RuntimeError("the model is not loaded")
+        yield
+
+
+def test_a_returned_unread_stream_is_closed_and_reported_once(tester, shared_cluster):
+    name = f"writer-{uuid.uuid4().hex}"
+    script = f"""
+        writer = pc.connect().proxy({name!r})
+        returned = []
+
+        @load.task
+        def unread():
+            returned.append(writer.broken())
+            return returned[-1]
+
+        @load.task
+        def partly_read():
+            words = writer.words()
+            next(words)
+            return words
+
+        @load.task
+        def closed():
+            words = writer.words()
+            words.close()
+            return words
+
+        @load.task
+        def returns_a_proxy():
+            return writer
+
+        @load.around
+        def streams_are_closed():
+            yield
+            assert returned and not any(list(stream) for stream in returned)
+    """
+    with pc.connect(shared_cluster.address) as cluster, pc.Server(name, Writer(), cluster=cluster):
+        done = tester.run(script, *BRIEF, "--slo", "errors=0")
+    about_streams = [warning for warning in done.report["warnings"] if "stream" in warning]
+    assert len(about_streams) == 1
+    assert about_streams[0].startswith("unread returned a remote stream")
+    assert done.returncode == 0, done.stderr
