@@ -25,17 +25,20 @@ type workPlots struct {
 	plots
 }
 
-// timeSeries has one point for each interval, drawn at the interval's midpoint.
+// timeSeries has one point for each interval, or for several that have few calls, drawn at their midpoint.
 type timeSeries struct {
 	At     []float64  `json:"at"`
 	Rate   []float64  `json:"rate"`
 	Failed []float64  `json:"failed"` // calls a second
-	Fails  []*int64   `json:"fails"`  // failed calls; nil for none, since a log axis cannot show 0
 	Asked  []*float64 `json:"asked"`
 	P50    []*float64 `json:"p50"`
 	P99    []*float64 `json:"p99"`
 	P999   []*float64 `json:"p999"`
 	Max    []*float64 `json:"max"`
+
+	// The bars of failed calls are never joined, so they have times of their own.
+	FailsAt []float64 `json:"fails_at"`
+	Fails   []*int64  `json:"fails"` // nil for none, since a log axis cannot show 0
 }
 
 type faultMark struct {
@@ -51,8 +54,11 @@ type curve struct {
 	Y        []*float64 `json:"y"`
 }
 
-func (r *Report) plots() (plots, error) {
-	p := plots{Series: r.timeSeries(), Faults: []faultMark{}, Curves: []curve{}, Length: r.Total.To}
+func (r *Report) plots() (plots, error) { return r.plotsOfShare(1) }
+
+// plotsOfShare returns the plots of a report that covers this share of the offered rate.
+func (r *Report) plotsOfShare(share float64) (plots, error) {
+	p := plots{Series: r.timeSeries(share), Faults: []faultMark{}, Curves: []curve{}, Length: r.Total.To}
 	for _, f := range r.Faults {
 		what, _, _ := strings.Cut(f.Spec, "@") // the plot already shows the time
 		m := faultMark{At: f.At, Label: what, Steps: f.Replacements}
@@ -86,52 +92,57 @@ func (r *Report) plots() (plots, error) {
 			continue
 		}
 		part := r.ofWork(w.Name)
-		part.Load.Steps = nil // the offered rate is that of all workloads together
-		ofWork, err := part.plots()
+		ofWork, err := part.plotsOfShare(float64(w.ended()) / float64(max(r.Total.ended(), 1)))
 		if err != nil {
 			return p, fmt.Errorf("workload %q: %w", w.Name, err)
 		}
+		clear(ofWork.Series.Asked) // the offered rate is that of all workloads together
 		p.Works = append(p.Works, workPlots{w.Name, ofWork})
 	}
 	return p, nil
 }
 
-func (r *Report) timeSeries() timeSeries {
+func (r *Report) timeSeries(share float64) timeSeries {
 	s := timeSeries{
-		At: []float64{}, Rate: []float64{}, Failed: []float64{}, Fails: []*int64{}, Asked: []*float64{},
+		At: []float64{}, Rate: []float64{}, Failed: []float64{}, Asked: []*float64{},
 		P50: []*float64{}, P99: []*float64{}, P999: []*float64{}, Max: []*float64{},
+		FailsAt: []float64{}, Fails: []*int64{},
 	}
 	usual := r.usualInterval()
-	for i, v := range r.Intervals {
-		at := (v.From + v.To) / 2
-		good, failed, length := r.smoothed(i, usual)
+	points := r.joinedIntervals(share)
+	for i, v := range points {
+		at := v.middle()
+		good, failed, length := smoothed(points, i, usual)
 		s.At = append(s.At, at)
 		s.Rate = append(s.Rate, perSecond(good, length))
 		s.Failed = append(s.Failed, perSecond(failed, length))
-		s.Fails = append(s.Fails, nil)
-		if n := v.Failed(); n > 0 {
-			s.Fails[i] = new(n)
-		}
 		s.Asked = append(s.Asked, r.Load.asked(at))
 		s.P50 = append(s.P50, v.Latency.value(v.Latency.P50))
 		s.P99 = append(s.P99, v.Latency.value(v.Latency.P99))
 		s.P999 = append(s.P999, v.Latency.value(v.Latency.P999))
 		s.Max = append(s.Max, v.Latency.value(v.Latency.Max))
 	}
+	for i, v := range r.Intervals {
+		s.FailsAt = append(s.FailsAt, v.middle())
+		s.Fails = append(s.Fails, nil)
+		if n := v.Failed(); n > 0 {
+			s.Fails[i] = new(n)
+		}
+	}
 	return s
 }
 
 // smoothed returns the calls and the length of interval i.  An interval of less than half the usual
 // length is combined with a neighbor in the same phase, since its rate alone would be noise.
-func (r *Report) smoothed(i int, usual float64) (good, failed int64, length float64) {
-	v := r.Intervals[i]
+func smoothed(intervals []Interval, i int, usual float64) (good, failed int64, length float64) {
+	v := intervals[i]
 	good, failed, length = v.replies(), v.Failed(), v.To-v.From
 	if length >= usual/2 {
 		return good, failed, length
 	}
 	for _, j := range []int{i - 1, i + 1} {
-		if j >= 0 && j < len(r.Intervals) && r.Intervals[j].Phase == v.Phase {
-			n := r.Intervals[j]
+		if j >= 0 && j < len(intervals) && intervals[j].Phase == v.Phase {
+			n := intervals[j]
 			return good + n.replies(), failed + n.Failed(), length + n.To - n.From
 		}
 	}

@@ -123,7 +123,7 @@
 
   // wholeRun lets a plot that is not zoomed begin and end with the run, not with the middle of its first and last interval.
   function wholeRun(u, min, max) {
-    const at = data.series.at;
+    const at = u.data[0];
     return min <= at[0] && max >= at[at.length - 1] ? [0, data.length] : [min, max];
   }
 
@@ -171,7 +171,7 @@
       size: yWidth, filter: (u, splits) => splits, splits: (u) => powers.filter((n) => n <= u.scales.y.max),
       values: (u, vs) => vs.map((v) => v.toLocaleString("en")),
     };
-    draw("failures", 180, overTime([bars], y, scale), [s.at, s.fails]);
+    draw("failures", 180, overTime([bars], y, scale), [s.fails_at, s.fails]);
   }
 
   function latency() {
