@@ -1,5 +1,6 @@
 // Package browser tests the page of a node (package console) in Chromium, with real nodes, and what
-// other pages may do with its HTTP gateway.  The tests need Chromium, hence a build tag:
+// other pages may do with its HTTP gateway.  It also tests the HTML report of a load test.
+// The tests need Chromium, hence a build tag:
 //
 //	make test-page
 //

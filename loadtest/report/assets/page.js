@@ -6,6 +6,7 @@
   let data = whole; // what is drawn: the whole run, or the chosen workload
   const root = document.documentElement;
   const paperWidth = 680; // CSS pixels of a page of A4 between its margins
+  const hues = 8, dashes = [[], [3, 3], [10, 4, 3, 4]]; // lines beyond the hues differ in their dashes
   let charts = [];
 
   // color reads a colour of the style sheet, which knows of light and dark.
@@ -174,6 +175,14 @@
     draw("failures", 180, overTime([bars], y, scale), [s.fails_at, s.fails]);
   }
 
+  // markLonePoints gives a line a dot for each value between two gaps, which a line cannot show.  A rare task has such
+  // values.  null is a gap, and undefined is a time at which only other lines have a point.
+  function markLonePoints(l, values) {
+    const own = [...values.keys()].filter((i) => values[i] !== undefined);
+    const alone = own.filter((i, n) => values[i] != null && values[own[n - 1]] == null && values[own[n + 1]] == null);
+    l.points = { show: false, filter: () => alone, size: 4, fill: l.stroke };
+  }
+
   function latency() {
     const s = data.series;
     const series = [
@@ -182,13 +191,41 @@
       line("p99", color("c2"), time),
       line("p50", color("c1"), time, { width: 2.25 }),
     ];
-    // A rare task has intervals without a call, and a line cannot show a value between two of those.
-    const isAlone = (i) => s.p50[i] != null && s.p50[i - 1] == null && s.p50[i + 1] == null;
-    const alone = [...s.p50.keys()].filter(isAlone);
-    for (const l of series) l.points = { show: false, filter: () => alone, size: 4, fill: l.stroke };
+    for (const l of series) markLonePoints(l, s.p50);
     const measured = s.p50.some((v) => v != null);
     const columns = measured ? [s.at, s.max, s.p999, s.p99, s.p50] : [[]];
     draw("latency", 320, overTime(series, timeAxis(), logarithmic), columns);
+  }
+
+  // latencyByWork draws the p50 of each workload, since a slow one hides the others in the latency of all.
+  function latencyByWork() {
+    const section = document.getElementById("works-section");
+    if (!section) return;
+    section.hidden = data !== whole;
+    if (section.hidden) return;
+    const columns = uPlot.join(whole.works.map((w) => [w.series.at, w.series.p50]));
+    const series = whole.works.map((w, i) => {
+      const l = line(w.name, color("c" + (i % hues + 1)), time, {
+        dash: dashes[Math.floor(i / hues) % dashes.length],
+        show: i < hues, // the others on a click
+      });
+      markLonePoints(l, columns[i + 1]);
+      return l;
+    });
+    const options = overTime(series, timeAxis(), logarithmic);
+    options.cursor.dataIdx = nearestOwnPoint;
+    draw("works", 320, options, columns);
+  }
+
+  // nearestOwnPoint returns the point of a line that the legend shows.  Each workload has its points at times of its own.
+  function nearestOwnPoint(u, series, index) {
+    const at = u.data[0], values = u.data[series];
+    let before = index, after = index;
+    while (before >= 0 && values[before] === undefined) before--;
+    while (after < at.length && values[after] === undefined) after++;
+    if (before < 0) return Math.min(after, at.length - 1);
+    if (after === at.length) return before;
+    return at[index] - at[before] <= at[after] - at[index] ? before : after;
   }
 
   const logarithmic = {
@@ -222,7 +259,6 @@
   }
 
   function percentiles() {
-    const hues = 8, dashes = [[], [3, 3], [10, 4, 3, 4]];
     let phases = 0, baselines = 0;
     const series = data.curves.map((c, i) => {
       const n = c.baseline ? baselines++ : phases++;
@@ -296,6 +332,7 @@
     throughput();
     failures();
     latency();
+    latencyByWork();
     percentiles();
   }
 
