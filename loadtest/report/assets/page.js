@@ -203,7 +203,9 @@
     if (!section) return;
     section.hidden = data !== whole;
     if (section.hidden) return;
-    const columns = uPlot.join(whole.works.map((w) => [w.series.at, w.series.p50]));
+    const tables = whole.works.map((w) => [w.series.at, w.series.p50]);
+    const expandGaps = 2; // without this mode of uPlot.join, a line would be drawn at the other lines' points within its gap
+    const columns = uPlot.join(tables, tables.map(() => [expandGaps, expandGaps]));
     const series = whole.works.map((w, i) => {
       const l = line(w.name, color("c" + (i % hues + 1)), time, {
         dash: dashes[Math.floor(i / hues) % dashes.length],
