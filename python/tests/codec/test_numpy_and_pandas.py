@@ -227,3 +227,16 @@ def test_a_hinted_subclass_of_an_array_is_logged_unless_a_validator_makes_it(sam
 
     typed_service.service_class(Grid, [])
     assert caplog.text.count("hinted as Grid arrives as a plain array") == 1
+
+
+@pytest.mark.parametrize(
+    ("name", "advised"),
+    [("float32", float), ("float64", float), ("uint8", int), ("bool_", bool), ("complex64", complex)],
+)
+def test_the_type_of_a_number_is_refused_as_a_hint_with_advice_that_works(samples, ways, name, advised):
+    cls = getattr(samples.np, name)
+    with pytest.raises(TypeError, match=f"cannot be a hint: use {advised.__name__},"):
+        typed_service.service_class(cls, [])
+    for send in ways.argument, ways.result:
+        arrived = send(advised, cls(1))
+        assert (type(arrived), arrived) == (advised, 1)

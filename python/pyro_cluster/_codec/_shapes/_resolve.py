@@ -39,6 +39,7 @@ _DICTS: dict[Any, Callable[[dict[Any, Any]], Any]] = {
     abc.Mapping: dict,
     abc.MutableMapping: dict,
 }
+_NUMPY_NUMBERS = {"bool_": "bool", "integer": "int", "floating": "float", "complexfloating": "complex"}
 _CONSTRAINTS = ("gt", "ge", "lt", "le", "multiple_of", "pattern", "min_length", "max_length", "tz")
 
 
@@ -192,6 +193,7 @@ class Resolver:
         if issubclass(cls, TEXTS):
             return Text(cls)
         if isinstance(msgspec.inspect.type_info(hint), msgspec.inspect.CustomType):
+            _refuse_numpy_number(cls)
             raise TypeError(
                 f"{hint!r} is no dataclass, attrs class, pydantic model or supported standard type: "
                 "annotate it with pydantic's PlainSerializer and PlainValidator"
@@ -231,6 +233,12 @@ class Resolver:
         return Union(
             alternatives, is_optional, is_lax=within_pydantic or any(each.is_validated for each in alternatives)
         )
+
+
+def _refuse_numpy_number(cls: type) -> None:
+    for name, builtin in _NUMPY_NUMBERS.items():
+        if is_subclass(cls, "numpy", name) and not is_subclass(cls, "numpy", "timedelta64"):
+            raise TypeError(f"numpy.{cls.__name__} cannot be a hint: use {builtin}, which accepts such a value too")
 
 
 def _upper_bound(variable: Any) -> Any:
