@@ -61,7 +61,7 @@ class Group:
         self.overruled: set[str] = set()
         # Whether each method has returned an iterator. One that was never sent may do so, and counts as True.
         self.returns_stream: dict[str, bool] = {}
-        self.has_warned_of_crashes = False
+        self.has_warned_of_crashes = self.has_warned_of_silence = False
         self.checked_options: set[str] = set()  # the options for which a warning has been considered
 
     @PerProcess

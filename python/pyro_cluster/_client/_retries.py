@@ -335,7 +335,21 @@ class Retries:
         another = self._pick([*self._tried, *silent, *sluggish, *(attempt.member for attempt in call.attempts)])
         if another is None or not self._declines.allow_another() or not self._pay(is_hedge=may_be_busy):
             return None
+        self._warn_of_silence()
         return another
+
+    def _warn_of_silence(self) -> None:
+        """Point to the guide, once, if the call may be silencing one member after another. It may as well be a victim."""
+        group, call = self._group, self._call
+        is_at_nodes = group.policy.calls_nodes or any(attempt.is_at_node for attempt in call.attempts)
+        if len(call.attempts) < 2 or call.max_crashes < math.inf or is_at_nodes or group.has_warned_of_silence:
+            return
+        group.has_warned_of_silence = True
+        log.warning(
+            "a call of %s.%s is open at %d silent members, and goes to another. If this or another method holds the "
+            "GIL for long, see docs/serve-a-model.md#methods-that-hold-the-gil",
+            *(group.name, call.name, len(call.attempts)),
+        )
 
     def _could_crash_too_many(self) -> bool:
         """Report whether one more attempt could exceed max_crashes, while all open ones are silent.
