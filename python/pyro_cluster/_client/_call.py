@@ -12,6 +12,7 @@ from Pyro5.callcontext import current_context
 
 from .._codec import _annotations
 from .._codec._codes import Code, code_of
+from .._codec._large import Pieces
 from .._contract import Contract
 from .._errors import NotExecuted, OutcomeUnknown
 from ._attempt import Attempt
@@ -85,7 +86,7 @@ class Call:
     typed = False
     """Whether the result is wanted as plain data, to be converted by type hints."""
     may_pack = True
-    encoded: tuple[object, str, bytes, Mapping[str, bytes]] | None = None
+    encoded: tuple[object, str, bytes | Pieces, Mapping[str, bytes]] | None = None
     """The latest request, cached for retries: the kind of codec, the object id, the payload and its annotations."""
 
     started = 0.0

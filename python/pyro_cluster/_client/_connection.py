@@ -13,8 +13,9 @@ from Pyro5 import errors, protocol, serializers
 from .. import _contract
 from .._codec import _annotations, _codes, _fast_messages, _remote_exceptions, _values
 from .._codec._encoding import ClientCodec
+from .._codec._large import MessageBuffer, Pieces
 from .._codec._values import Serializer
-from .._codec._wire import HEADER_SIZE, MAX_HANDSHAKE_BYTES, Message, encode, encode_annotations
+from .._codec._wire import HEADER_SIZE, MAX_HANDSHAKE_BYTES, Message, encode, encode_annotations, encode_large
 from .._io._runtime import RemoteStopIteration, Stream
 
 # A firewall may forget a connection and tell nobody. After these seconds without a reply, ping before the next call.
@@ -106,7 +107,9 @@ class Connection:
         """Whether the latest fast-path reply has come from the leader, for a replicated object."""
         self._sequence = 0
         self._is_sent = True  # whether the last request has been sent completely
-        self._chunks: list[bytes] = []  # the pieces of an incomplete reply; the first has the header
+        self._unsent_pieces: list[bytes] = []  # the part of a large request that the stream has not got yet
+        self._unread = b""  # the start of a message
+        self._incomplete: tuple[Message, MessageBuffer] | None = None  # a message whose header has been read
 
     async def handshake(
         self, object_id: str, value: object, deadline: float, token: bytes = b"", multiplex: bool = False
@@ -180,9 +183,7 @@ class Connection:
         self, payload: bytes, oneway: bool = False, annotations: bytes = b"", correlation_id: uuid.UUID | None = None
     ) -> bytes:
         """Return the message for the next call. An exception leaves the connection usable."""
-        limit = self.metadata.max_request
-        if limit and (size := len(payload) + len(annotations)) > limit:
-            raise errors.MessageTooLargeError(f"the request has {size} bytes, and the server takes {limit}")
+        self._check_size(len(payload) + len(annotations))
         flags = 0
         if oneway:
             now = time.monotonic()
@@ -194,27 +195,51 @@ class Connection:
         correlation = correlation_id.bytes if correlation_id else b""
         return encode(protocol.MSG_INVOKE, flags, sequence, self._serializer_id, payload, annotations, correlation)
 
-    def begin(self, request: bytes) -> bool:
-        """Send as much of a request as needs no waiting, and report whether that was all. receive() sends the rest."""
+    def large_request(
+        self, payload: bytes | Pieces, annotations: bytes, correlation_id: uuid.UUID | None
+    ) -> bytes | Pieces:
+        """Like ``request``, but do not copy the payload. The call must expect a reply."""
+        self._check_size(len(payload) + len(annotations))
+        sequence = self.next_sequence()
+        correlation = correlation_id.bytes if correlation_id else b""
+        return encode_large(protocol.MSG_INVOKE, 0, sequence, self._serializer_id, payload, annotations, correlation)
+
+    def _check_size(self, size: int) -> None:
+        limit = self.metadata.max_request
+        if limit and size > limit:
+            raise errors.MessageTooLargeError(f"the request has {size} bytes, and the server takes {limit}")
+
+    def begin(self, request: bytes | Pieces) -> bool:
+        """Begin to send a request without waiting, and report whether that was all of it. receive() sends the rest."""
         try:
-            is_sent = self._is_sent = self.stream.begin(request)
+            is_sent = self._begin_pieces(request) if isinstance(request, Pieces) else self.stream.begin(request)
         except OSError:
             self.was_broken_before = True
             raise
+        self._is_sent = is_sent
         return is_sent
+
+    def _begin_pieces(self, request: Pieces) -> bool:
+        """Send only the first piece. If a later one fails, the request itself may have crashed the server."""
+        first, *self._unsent_pieces = request.pieces
+        return self.stream.begin(first) and not self._unsent_pieces
+
+    async def _send_rest(self, deadline: float) -> None:
+        await self.stream.send(b"", deadline)
+        while self._unsent_pieces:
+            await self.stream.send(self._unsent_pieces.pop(0), deadline)
+        self._is_sent = True
 
     async def receive(self, deadline: float, kind: int = protocol.MSG_RESULT) -> Message:
         """Return the reply to the last request, and skip the drain notices that precede it."""
         if not self._is_sent:
-            await self.stream.send(b"", deadline)
-            self._is_sent = True
+            await self._send_rest(deadline)
 
-        received = b"" if self._chunks else await self.stream.receive(deadline)
+        received = b"" if self._unread or self._incomplete else await self.stream.receive(deadline)
         if len(received) >= HEADER_SIZE and (reply := Message(received)).size == len(received):
             reply.complete(received)
         else:
-            if received:
-                self._chunks.append(received)
+            self._unread += received
             reply = await self._read(deadline)
         while _annotations.DRAINING in reply.annotations:
             self.drain_notice_at = time.monotonic()
@@ -237,7 +262,7 @@ class Connection:
         if results is None and typed:
             results = _fast_messages.read_typed_reply(reply, self._sequence)
         if results is None:
-            self._chunks.append(received)
+            self._unread = received
         else:
             self.trusted_until = now + TRUST_IDLE
         return results
@@ -252,26 +277,27 @@ class Connection:
 
     async def _read(self, deadline: float) -> Message:
         """Read a message that may come in pieces. After a timeout, the next call goes on with it."""
-        chunks = self._chunks
-        if not chunks:
-            chunks.append(await self.stream.receive(deadline))
-        while len(chunks[0]) < HEADER_SIZE:
-            chunks[0] += await self.stream.receive(deadline)
-        received = chunks[0]
-        message = Message(received)
-        if message.size != len(received):
-            missing = message.size - sum(map(len, chunks))
-            while missing > 0:
-                chunks.append(await self.stream.receive(deadline))
-                missing -= len(chunks[-1])
+        if self._incomplete is None:
+            while len(self._unread) < HEADER_SIZE:
+                self._unread += await self.stream.receive(deadline)
+            received, self._unread = self._unread, b""
+            message = Message(received)
+            if len(received) < message.size:
+                buffer = MessageBuffer(message.size)
+                buffer.add(received)
+                self._incomplete = message, buffer
+        if self._incomplete is not None:
+            message, buffer = self._incomplete
+            while buffer.missing > 0:
+                buffer.add(await self.stream.receive(deadline))
                 self.piece_at = time.monotonic()
-            received = b"".join(chunks)
-        chunks.clear()
+            received, self._incomplete = buffer.received(), None
+
         message.complete(received)
         if len(received) > message.size:
             if _annotations.DRAINING not in message.annotations:
                 raise errors.ProtocolError("the server has sent more than the reply")
-            chunks.append(received[message.size :])
+            self._unread = received[message.size :]
         return message
 
     def decode(self, reply: Message, typed: bool = False, is_item: bool = False) -> Any:

@@ -12,6 +12,7 @@ from typing import Any
 from Pyro5.callcontext import current_context
 
 from .._codec import _fast_messages
+from .._codec._large import Pieces
 from .._codec._wire import MAX_MULTIPLEXED_REQUEST
 from ._attempt import Attempt
 from ._call import Call
@@ -92,7 +93,7 @@ def _leave_open(call: Call, member: Member, connection: Connection, route: Route
 
 def _request(
     group: Group, call: Call, member: Member, connection: Connection, route: Route, seconds_left: float
-) -> bytes:
+) -> bytes | Pieces:
     if route.contract:
         route.identify(call, group.keys)
     if connection.metadata.is_replicated:

@@ -90,7 +90,7 @@ class AsyncRemoteIterator:
         try:
             payload, annotations = connection.codec.dump_call(DAEMON_NAME, "get_next_stream_item", (self._id,), {})
             await connection.stream.send(
-                connection.request(payload, annotations=encode_annotations(annotations)), deadline
+                connection.request(bytes(payload), annotations=encode_annotations(annotations)), deadline
             )
             reply = await connection.receive(deadline)
         except BaseException as error:

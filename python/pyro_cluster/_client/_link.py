@@ -51,7 +51,7 @@ class Link:
         route = Route(call.method, connection, self._member.object_id, Contract.PLAIN)
         request = route.request(call, connection, deadline)
         try:
-            await connection.stream.send(request, deadline)
+            await connection.stream.send(bytes(request), deadline)
             reply = await self._receive(deadline, timeout, give_up)
         except BaseException as error:
             self.close()

@@ -8,6 +8,7 @@ import time
 
 from .._codec import _annotations
 from .._codec._fast_messages import CALL_ID, PUSHBACK
+from .._codec._large import SPLIT_FROM, Pieces
 from .._codec._wire import encode_annotations
 from .._contract import Contract
 from .._io._ids import fresh_id
@@ -82,7 +83,7 @@ class Route:
         elif not call.id:
             call.id = fresh_id()
 
-    def request(self, call: Call, connection: Connection, limit: float, may_push_back: bool = False) -> bytes:
+    def request(self, call: Call, connection: Connection, limit: float, may_push_back: bool = False) -> bytes | Pieces:
         """Return the message for one attempt, which ends at ``limit``. An exception leaves the connection usable."""
         codec, encoded = connection.codec, call.encoded
         if encoded is None or encoded[:2] != (codec.kind, self._object_id):
@@ -108,4 +109,6 @@ class Route:
             annotations += CALL_ID + call.id
         if may_push_back:
             annotations += PUSHBACK
-        return connection.request(payload, self.oneway, annotations, call.correlation_id)
+        if len(payload) >= SPLIT_FROM and not self.oneway:
+            return connection.large_request(payload, annotations, call.correlation_id)
+        return connection.request(bytes(payload), self.oneway, annotations, call.correlation_id)

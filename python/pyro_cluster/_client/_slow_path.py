@@ -16,6 +16,7 @@ from Pyro5.protocol import FLAGS_EXCEPTION
 
 from .._codec import _annotations
 from .._codec._encoding import NotUnpacked
+from .._codec._large import Pieces
 from .._codec._remote_exceptions import with_remote_traceback
 from .._codec._wire import MAX_MULTIPLEXED_REQUEST
 from .._errors import as_received
@@ -128,7 +129,7 @@ class SlowPath:
             group.returns_stream.setdefault(call.name, False)
             is_sent = True
             if route.oneway:
-                await self._send_oneway(member, connection, route, request, limit)
+                await self._send_oneway(member, connection, route, bytes(request), limit)
                 is_sent = False  # No reply is due, so the connection can be reused.
                 return connection.metadata
 
@@ -209,7 +210,9 @@ class SlowPath:
             return False
         return any(_may_offer(call, member) for member in group.members if member is not lacking)
 
-    def _request(self, member: Member, connection: Connection, route: Route, now: float) -> tuple[bytes, float]:
+    def _request(
+        self, member: Member, connection: Connection, route: Route, now: float
+    ) -> tuple[bytes | Pieces, float]:
         """Return the message for an attempt, and when the attempt times out."""
         call = self._call
         if route.contract:

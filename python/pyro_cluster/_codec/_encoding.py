@@ -18,6 +18,7 @@ from typing import Any
 from Pyro5 import errors
 
 from . import _annotations, _msgpack, _packed, _serpent, _values
+from ._large import SPLIT_FROM, Pieces
 from ._notes import Notes, take_annotations
 from ._packed import Packed
 from ._subclasses import writer_for
@@ -61,7 +62,7 @@ class ClientCodec:
         kwargs: Mapping[str, Any],
         may_repeat: bool = False,
         typed: bool = False,
-    ) -> tuple[bytes, Mapping[str, bytes]]:
+    ) -> tuple[bytes | Pieces, Mapping[str, bytes]]:
         """Return the payload and its annotations. ``may_repeat`` says that the caller handles NotUnpacked."""
         try:
             return self._dump_call(target, method, args, kwargs, may_repeat, typed)
@@ -81,14 +82,14 @@ class ClientCodec:
 
     def _dump_call(
         self, target: str, method: str, args: tuple[Any, ...], kwargs: Mapping[str, Any], may_repeat: bool, typed: bool
-    ) -> tuple[bytes, Mapping[str, bytes]]:
+    ) -> tuple[bytes | Pieces, Mapping[str, bytes]]:
         if self._id == SERPENT:
             if self._direct or (self.member_packs and may_repeat):
                 packed, added = _pack_call(target, method, args, kwargs, typed)
                 if packed and self._direct:
                     return packed, added
                 if packed and len(packed) <= _MAX_RELAYED:
-                    return _envelope(target, method), {_annotations.PACKED: packed, **added}
+                    return _envelope(target, method), {_annotations.PACKED: bytes(packed), **added}
             if typed:
                 args, kwargs = _packed.expand_arguments(args, kwargs)
             payload = _serpent.dump((target, method, args, kwargs), bytes_repr=True)
@@ -122,7 +123,7 @@ class ClientCodec:
 
 def _pack_call(
     target: str, method: str, args: tuple[Any, ...], kwargs: Mapping[str, Any], typed: bool
-) -> tuple[bytes | None, Mapping[str, bytes]]:
+) -> tuple[bytes | Pieces | None, Mapping[str, bytes]]:
     if typed and (Packed in map(type, args) or Packed in map(type, kwargs.values())):
         packed, fingerprints = _packed.pack_typed_call(target, method, args, kwargs)
         return packed, {_annotations.FINGERPRINTS: fingerprints}
@@ -215,12 +216,13 @@ class ServerCodec:
             return _packed.unpack_typed_call(message, bytes(self._fingerprints))
         return _packed.unpack(message)
 
-    def dumps(self, result: object, annotations: dict[str, bytes]) -> bytes:
+    def dumps(self, result: object, annotations: dict[str, bytes]) -> bytes | Pieces:
         """Return the payload of a result, and add the annotations that its reader needs."""
         if type(result) is Packed:
             if self._reply_packed:
                 annotations[_annotations.FINGERPRINTS] = result.fingerprint
-                return _RESULT + result.data
+                is_large = len(result.data) >= SPLIT_FROM
+                return Pieces([_RESULT, result.data]) if is_large else _RESULT + result.data
             result = _packed.expand(result)
         if self._reply_packed:
             message = [result]

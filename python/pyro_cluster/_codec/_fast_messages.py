@@ -78,7 +78,10 @@ def write_request(
 ) -> bytes | None:
     """Return the request for a call whose arguments are all scalars. ``annotations`` are those after the deadline."""
     _, _, args, kwargs = call
-    if not _packed.are_scalars(map(type, args)) or (kwargs and not _packed.are_scalar_keywords(kwargs)):
+    kinds = set(map(type, args))
+    if not _packed.are_scalars(kinds) or (kwargs and not _packed.are_scalar_keywords(kwargs)):
+        return None
+    if bytes in kinds and any(map(_is_large_bytes, args)):  # The slow path would have to pack them again.
         return None
     try:
         payload = _packed.pack_simple(call)
@@ -91,6 +94,10 @@ def write_request(
     annotated = _DEADLINE_SIZE + len(annotations)
     head = _REQUEST.pack(start, sequence, size, annotated, correlation, _BEFORE_MILLISECONDS, milliseconds)
     return head + annotations + payload
+
+
+def _is_large_bytes(value: object) -> bool:
+    return type(value) is bytes and len(value) > _LARGEST
 
 
 def read_request(received: bytes, typed: bool = False) -> Request | None:
@@ -195,6 +202,8 @@ def write_reply(sequence: int, correlation: bytes, result: object) -> bytes | No
     """Return the reply for a result that is a scalar, or Packed."""
     if type(result) not in _packed.SCALARS_AND_BYTES:
         return _write_typed_reply(sequence, correlation, result) if type(result) is _packed.Packed else None
+    if type(result) is bytes and len(result) > _LARGEST:  # The slow path would have to pack them again.
+        return None
     try:
         payload = _packed.pack_simple((result,))
     except _packed.TOO_MUCH:

@@ -16,7 +16,8 @@ from ._read_back import ReadBack, warn_of_changes, warn_of_failure
 from ._serpent import restore_bytes
 from ._shapes import _http, _plain
 from ._shapes._containers import Row
-from ._shapes._leaves import Leaf, is_duration
+from ._shapes._large_arrays import pack_array, unpack_array
+from ._shapes._leaves import Array, Leaf, is_duration
 from ._shapes._markers import Marked
 from ._shapes._one_pass import OnePass
 from ._shapes._paths import WindowsPaths
@@ -47,6 +48,7 @@ class Hint:
         self.sends_scalars_as_they_are = not shape.has_serializers and not shape.needs_trial_validation
         self._has_durations = any(map(is_duration, shape.reachable))
         self._one_pass = OnePass.of(hint, shape)
+        self._is_array = type(shape) is Array
         self._read_back = ReadBack() if shape.has_code and not for_http else None
 
     @staticmethod
@@ -59,6 +61,8 @@ class Hint:
 
     def pack(self, value: object, is_result: bool = False) -> Packed | None:
         """Return a value as a part of a packed message, if that can be done in one pass."""
+        if self._is_array:
+            return pack_array(value)
         return self._one_pass.pack(value, is_result) if self._one_pass else None
 
     def dump(self, value: object, serializer_id: int, role: Role = Role.EVENT, subject: str = "") -> Any:
@@ -142,7 +146,7 @@ class Hint:
             value = self._one_pass.unpack(data) if self._one_pass else msgspec.NODEFAULT
             if value is not msgspec.NODEFAULT:
                 return value
-            data = expand(data)
+            data = unpack_array(data) if self._is_array else expand(data)
         reading = Reading(notes or Notes(), role, _pydantic.converted)
         try:
             if reading.notes.has_digits:

@@ -17,6 +17,8 @@ import msgpack
 import msgspec
 import serpent
 
+from ._large import SPLIT_FROM, Pieces
+
 _TUPLE, _SET = 1, 2  # extension types, whose data is an array
 _MAX_DEPTH = 32  # Deeper data is left to serpent, which decides whether it is too deep or circular.
 _MANY = 256
@@ -62,17 +64,31 @@ def expand_arguments(args: Sequence[Any], kwargs: Mapping[str, Any]) -> tuple[tu
     return tuple(map(expand, args)), kwargs and {name: expand(value) for name, value in kwargs.items()}
 
 
-def pack_typed_call(target: str, method: str, args: Sequence[Any], kwargs: Mapping[str, Any]) -> tuple[bytes, bytes]:
+def pack_typed_call(
+    target: str, method: str, args: Sequence[Any], kwargs: Mapping[str, Any]
+) -> tuple[bytes | Pieces, bytes]:
     """Pack a call that has Packed arguments.
 
     Return the message and the fingerprints of all arguments. Both are empty if the call needs serpent.
     """
     try:
         parts = list(map(_as_part, args)), {name: _as_part(value) for name, value in kwargs.items()}
-        message = pack_simple([target, method, *parts])
+        is_large = max(map(len, chain(parts[0], parts[1].values()))) >= SPLIT_FROM
+        message = _in_pieces(target, method, *parts) if is_large else pack_simple([target, method, *parts])
     except TOO_MUCH:
         return b"", b""
     return message, b"".join([getattr(value, "fingerprint", _NO_FINGERPRINT) for value in (*args, *kwargs.values())])
+
+
+def _in_pieces(target: str, method: str, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Pieces:
+    """Return the message of a call without copying its arguments, which are packed already."""
+    packer = msgpack.Packer()
+    pieces = [packer.pack_array_header(4), packer.pack(target), packer.pack(method)]
+    pieces += packer.pack_array_header(len(args)), *args
+    pieces.append(packer.pack_map_header(len(kwargs)))
+    for name, value in kwargs.items():
+        pieces += packer.pack(name), value
+    return Pieces(pieces)
 
 
 def _as_part(value: Any) -> msgspec.Raw:

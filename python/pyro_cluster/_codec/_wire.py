@@ -11,6 +11,8 @@ from Pyro5 import config
 from Pyro5.errors import MessageTooLargeError, ProtocolError
 from Pyro5.protocol import FLAGS_COMPRESSED, FLAGS_CORR_ID, PROTOCOL_VERSION, ReceivingMessage
 
+from ._large import Pieces
+
 _HEADER = struct.Struct("!6sBBHHII16sxxH")
 _FRAME = struct.Struct("!6sBxHHII18xH")
 _ANNOTATION = struct.Struct("!4sI")
@@ -60,6 +62,21 @@ def encode(
     return (
         _HEADER.pack(PREFIX, kind, serializer_id, flags, seq, size, annotated, correlation_id, MAGIC) + chunks + payload
     )
+
+
+def encode_large(
+    kind: int, flags: int, seq: int, serializer_id: int, payload: bytes | Pieces, chunks: bytes, correlation_id: bytes
+) -> bytes | Pieces:
+    """Like ``encode``, but do not copy the payload."""
+    size, annotated = len(payload), len(chunks)
+    if config.COMPRESSION or size + annotated > config.MAX_MESSAGE_SIZE:
+        return encode(kind, flags, seq, serializer_id, bytes(payload), chunks, correlation_id)
+    _keep_heap()
+    if correlation_id:
+        flags |= FLAGS_CORR_ID
+    header = _HEADER.pack(PREFIX, kind, serializer_id, flags, seq, size, annotated, correlation_id, MAGIC)
+    pieces = payload.pieces if isinstance(payload, Pieces) else [payload]
+    return Pieces([header, chunks, *pieces])
 
 
 def read_frame(received: bytes, at: int) -> tuple[int, int, int, int]:

@@ -43,7 +43,7 @@ class Stream(Protocol):
         """Hand all of the data to the operating system. After a timeout, a call without data resumes that."""
 
     def begin(self, data: bytes) -> bool:
-        """Send as much as needs no waiting, and report whether that was all. ``send`` without data sends the rest."""
+        """Begin to send without waiting, and report whether that was all. ``send`` without data sends the rest."""
 
     def send_nowait(self, data: bytes) -> None:
         """Send a few bytes without waiting. The asyncio runtime takes any number, and buffers them."""

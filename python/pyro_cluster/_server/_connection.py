@@ -14,7 +14,8 @@ from Pyro5 import config, errors, protocol, socketutil
 from Pyro5.callcontext import current_context
 
 from .._codec import _annotations
-from .._codec._wire import HEADER_SIZE, PREFIX, SERVER_SEQUENCE, Message, encode, encode_annotations
+from .._codec._large import MessageBuffer, Pieces
+from .._codec._wire import HEADER_SIZE, PREFIX, SERVER_SEQUENCE, Message, encode, encode_annotations, encode_large
 from .._io._runtime import poller
 from ._caller import wait_until
 from ._context import Identity
@@ -78,14 +79,16 @@ class Connection(socketutil.SocketConnection):  # type: ignore[misc]
         fits = size <= largest
         missing = message.size - len(received)
         if missing > 0:
-            chunks = [received]
+            buffer = MessageBuffer(message.size)
+            if fits:
+                buffer.add(received)
             # An oversized message is read too, because a client reads no reply before it has sent everything.
             while missing:
                 chunk = self.receive(min(missing, _CHUNK))
                 missing -= len(chunk)
                 if fits:
-                    chunks.append(chunk)
-            received = b"".join(chunks)
+                    buffer.add(chunk)
+            received = buffer.received()
         if not fits:
             raise errors.MessageTooLargeError(f"the message has {size} bytes, and the server takes {largest}")
         message.complete(received, limit)
@@ -96,13 +99,17 @@ class Connection(socketutil.SocketConnection):  # type: ignore[misc]
             raise errors.ConnectionClosedError("the client has closed the connection")
         return data
 
-    def send_reply(self, reply: bytes) -> None:
+    def send_reply(self, reply: bytes | Pieces) -> None:
         """Send the reply to the current request. No drain notice interrupts or follows it."""
         # A drain sets _is_shared before it reads owes_reply, and this does the reverse. So one of the two sees the
         # other, and a call needs no lock unless the server drains.
         self.owes_reply = False
         if self._is_shared:
             self._finish_notice()
+        if isinstance(reply, Pieces):
+            for piece in reply.pieces:
+                self.sock.sendall(piece)
+            return
         sent = self.sock.send(reply)  # With TLS, sendall() is a slow loop in Python.
         if sent < len(reply):
             self.sock.sendall(memoryview(reply)[sent:])
@@ -199,7 +206,19 @@ def reply_to(
     flags: int = 0,
     kind: int = protocol.MSG_RESULT,
 ) -> bytes:
-    correlation_id = current_context.correlation_id
-    echo = correlation_id.int.to_bytes(16, "big") if correlation_id else b""
     chunks = encode_annotations(annotations) if annotations else b""
-    return encode(kind, flags, request.seq, request.serializer_id, payload, chunks, echo)
+    return encode(kind, flags, request.seq, request.serializer_id, payload, chunks, _correlation_id())
+
+
+def large_reply_to(
+    request: Message, payload: bytes | Pieces, annotations: Mapping[str, bytes], flags: int
+) -> bytes | Pieces:
+    chunks = encode_annotations(annotations)
+    return encode_large(
+        protocol.MSG_RESULT, flags, request.seq, request.serializer_id, payload, chunks, _correlation_id()
+    )
+
+
+def _correlation_id() -> bytes:
+    correlation_id = current_context.correlation_id
+    return correlation_id.int.to_bytes(16, "big") if correlation_id else b""

@@ -18,6 +18,7 @@ from Pyro5.callcontext import current_context
 from .._client._call import BLOCKS_OTHER_CALLS
 from .._codec import _annotations, _packed
 from .._codec._encoding import ServerCodec
+from .._codec._large import SPLIT_FROM, Pieces
 from .._contract import Contract, contract_of
 from .._errors import Unavailable
 from .._interceptor import Interceptor, Invocation, arguments, run_intercepted
@@ -26,7 +27,7 @@ from ._abandonment import Watch
 from ._blob import read_blob_call
 from ._caller import ONEWAY_CALLER, Caller
 from ._capacity import Capacity, Overloaded, Pushback
-from ._connection import Connection, reply_to
+from ._connection import Connection, large_reply_to, reply_to
 from ._containment import contain
 from ._context import CURRENT, CallInfo
 from ._encoder import IMMUTABLE, BatchEncoder, Encoded, Encoder, copy_response_annotations
@@ -185,7 +186,7 @@ class Dispatcher:
             metadata["details"] = None  # Releases up to 0.8 cannot decode an answer that lacks this key.
         return metadata
 
-    def dispatch(self, connection: Connection, request: Any) -> bytes:
+    def dispatch(self, connection: Connection, request: Any) -> bytes | Pieces:
         """Run a request in a fresh context, and return the reply. The reply to a one-way request must not be sent."""
         context = contextvars.Context()
         call = enter(connection, request)
@@ -196,7 +197,7 @@ class Dispatcher:
 
     def _dispatch(
         self, connection: Connection, request: Any, call: CallInfo, context: contextvars.Context
-    ) -> tuple[str, bytes]:
+    ) -> tuple[str, bytes | Pieces]:
         flags = request.flags
         serializer = ServerCodec(serializer_of(request), request.annotations, connection.packs, self.is_typed)
         serializer.proxy_refusal = self._refusal_for_stranger(connection, call)
@@ -252,7 +253,7 @@ class Dispatcher:
         encoder: Encoder,
         member: str,
         result: Any,
-    ) -> bytes:
+    ) -> bytes | Pieces:
         """Return the reply with a result, or raise the reason why that cannot be sent."""
         if hasattr(result, "__next__") and isinstance(result, Iterator):
             stream = {}
@@ -265,7 +266,10 @@ class Dispatcher:
             annotations = encoded.annotations
             if own := current_context.response_annotations:
                 annotations = {**own, **annotations}
-            return reply_to(request, encoded.payload, annotations, request.flags & protocol.FLAGS_BATCH)
+            payload, flags = encoded.payload, request.flags & protocol.FLAGS_BATCH
+            if isinstance(payload, Pieces) or len(payload) >= SPLIT_FROM:
+                return large_reply_to(request, payload, annotations, flags)
+            return reply_to(request, payload, annotations, flags)
         except Exception as error:
             if member == _NEXT_ITEM:
                 self.iterators.note_unsent_item(connection)
@@ -284,7 +288,7 @@ class Dispatcher:
         # A client that is late in noticing its own timeout must not take this for the method's answer.
         is_cut_off = self.cancels_abandoned and time.monotonic() >= call._deadline
         annotations = {_annotations.DEADLINE: b""} if is_cut_off else None
-        return EXCEPTION, exception_reply(request, encoder.take_exception(error).payload, annotations)
+        return EXCEPTION, exception_reply(request, bytes(encoder.take_exception(error).payload), annotations)
 
     def _call(
         self, call: CallInfo, target: str, method: str, args: Any, kwargs: Any, caller: Caller, mid_batch: bool = False

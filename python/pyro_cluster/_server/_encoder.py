@@ -17,6 +17,7 @@ from Pyro5.callcontext import current_context
 
 from .._codec import _packed, _remote_exceptions
 from .._codec._encoding import ServerCodec
+from .._codec._large import Pieces
 from .._codec._values import JSON, MARSHAL, MSGPACK, SERPENT, Serializer
 from ._connection import Connection
 from ._containment import Raised, as_exception
@@ -32,7 +33,7 @@ class Encoded:
     __slots__ = ("annotations", "failure", "payload")
 
     def __init__(self, payload: bytes = b"") -> None:
-        self.payload = payload
+        self.payload: bytes | Pieces = payload
         self.annotations: dict[str, bytes] = {}
         self.failure: Raised | None = None
 
@@ -86,7 +87,7 @@ class Encoder:
             return kept[1]
         return self._encode_exception(with_traceback(error))
 
-    def _dump_result(self, value: object, annotations: dict[str, bytes]) -> bytes:
+    def _dump_result(self, value: object, annotations: dict[str, bytes]) -> bytes | Pieces:
         return self._codec.dumps(value, annotations)
 
     def _encode_exception(self, error: Exception) -> Encoded:
@@ -111,7 +112,7 @@ class BatchEncoder(Encoder):
                 return part
             for key, offsets in part.annotations.items():
                 joined.annotations[key] = joined.annotations.get(key, b"") + offsets
-        joined.payload = _join_lists(self._codec.serializer, [part.payload for part in parts])
+        joined.payload = _join_lists(self._codec.serializer, [bytes(part.payload) for part in parts])
         return joined
 
     def _dump_result(self, value: object, annotations: dict[str, bytes]) -> bytes:

@@ -18,6 +18,7 @@ from Pyro5.serializers import serializers_by_id
 from .._client._call import BLOCKS_OTHER_CALLS
 from .._codec import _fast_messages
 from .._codec._encoding import ServerCodec
+from .._codec._large import Pieces
 from .._codec._values import SERPENT
 from .._codec._wire import Message
 from .._io._ids import as_uuid, fresh_uuid
@@ -115,6 +116,7 @@ class FastPath:
         dispatcher.activity.begin()
         try:
             outcome = OK
+            reply: bytes | Pieces | None
             try:
                 result = context.run(
                     dispatcher.execute, call, member, operation, args, kwargs, connection, is_atomic=is_atomic

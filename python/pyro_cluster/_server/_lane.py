@@ -9,6 +9,7 @@ from typing import Any
 
 from Pyro5 import protocol
 
+from .._codec._large import Pieces
 from ._caller import wait_until
 from ._connection import Connection
 
@@ -57,8 +58,8 @@ class Lane(Connection):
     def send(self, reply: bytes) -> None:
         self.reply = reply
 
-    def send_reply(self, reply: bytes) -> None:
-        self.reply = reply
+    def send_reply(self, reply: bytes | Pieces) -> None:
+        self.reply = bytes(reply) if isinstance(reply, Pieces) else reply
 
     def cancel(self) -> None:
         """Note that the client has given up. That has the effect of a hang-up on a plain connection."""

@@ -12,6 +12,7 @@ from Pyro5.errors import PyroError
 from Pyro5.protocol import FLAGS_ONEWAY
 
 from .._codec import _annotations
+from .._codec._large import Pieces
 from .._contract import announce
 from ._connection import Connection
 from ._context import CallInfo
@@ -90,7 +91,7 @@ class _CommittingDispatcher(Dispatcher):
         self._leader = leader
         self._may_have_written = False
 
-    def dispatch(self, connection: Connection, request: Any) -> bytes:
+    def dispatch(self, connection: Connection, request: Any) -> bytes | Pieces:
         self._leader.name_caller(connection, request)
         request.flags &= ~FLAGS_ONEWAY  # Otherwise the call would run in another thread, after its commit.
         with self._leader.lock:

@@ -70,6 +70,34 @@ def test_typed_calls_between_versions(release, released_end):
             assert {case: seen[case] for case in want} == want, target
 
 
+LARGE_ARRAYS = """
+import sys, numpy, pyro_cluster as pc
+@pc.typed
+class Arrays:
+    def add(self, left: numpy.ndarray, right: numpy.ndarray) -> numpy.ndarray:
+        return left + right
+if sys.argv[1] == "serve":
+    with pc.Server("group", Arrays()), pc.Server("replicated", Arrays(), replicated=True) as replica:
+        assert replica.ready.wait(120)
+        print("serving", flush=True)
+        sys.stdin.read()
+else:
+    arrays, array = pc.connect(timeout=60).proxy(sys.argv[1], Arrays), numpy.arange(35_000)
+    sums = [arrays.add(array, right=array[:1] + 1) for _ in range(3)]
+    print(int(all(each.flags.writeable and numpy.array_equal(each, array + 1) for each in sums)))
+"""
+
+
+@pytest.mark.parametrize("release", RECORDED)
+@pytest.mark.parametrize("released_end", ["client", "server"])
+def test_large_arrays_between_versions(release, released_end):
+    client, server = (release, TODAY) if released_end == "client" else (TODAY, release)
+    application = [sys.executable, "-c", LARGE_ARRAYS]
+    with cluster_of(TODAY) as cluster, serving(cluster, server, application):
+        for target in "group", "replicated":
+            assert run(cluster, client, target, application=application) == 1, target
+
+
 MEETING = """
 import sys, threading, pyro_cluster as pc
 class Meeting:

@@ -145,7 +145,15 @@ def _typed(data: object) -> tuple[type, object]:
 class _RawArray(msgspec.Struct):
     dtype: str
     shape: list[int]
-    data: bytearray  # a copy, so that the array is writable
+    data: bytes
+
+
+class ArrayInMessage(msgspec.Struct):
+    """The plain data of an array whose bytes are still a part of the received message."""
+
+    dtype: str
+    shape: list[int]
+    data: memoryview
 
 
 class Array(Leaf):
@@ -162,8 +170,8 @@ class Array(Leaf):
         if is_listed:
             array = numpy.array(data)
         else:
-            raw = msgspec.convert(data, _RawArray)
-            array = numpy.frombuffer(raw.data, raw.dtype).reshape(raw.shape)
+            raw = data if type(data) is ArrayInMessage else msgspec.convert(data, _RawArray)
+            array = numpy.frombuffer(raw.data, raw.dtype).reshape(raw.shape).copy()  # writable and aligned
         if array.dtype.kind not in ARRAY_KINDS:
             raise TypeError(f"an array of {array.dtype} cannot be received")
 
