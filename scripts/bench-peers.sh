@@ -33,11 +33,12 @@ prepare_python() {
     "$with_ice" -c 'import Ice' || fail "install Ice 3.7 (Debian: python3-zeroc-ice and python3-venv), or set ICE_PYTHON to a Python with it"
     [ -d "$cache/python" ] || "$with_ice" -m venv --system-site-packages "$cache/python"
     sed -n 's/^dependencies = //p' pyproject.toml | grep -o '"[^"]*"' |
-        xargs "$cache/python/bin/pip" install -q --disable-pip-version-check --upgrade grpcio grpcio-tools
+        xargs "$cache/python/bin/pip" install -q --disable-pip-version-check --upgrade grpcio grpcio-tools numpy
 }
 run_python() {
     with_package "$cache/python/bin/python" python/bench/peers.py "$@" &&
-        with_package "$cache/python/bin/python" python/bench/concurrency.py "$@"
+        with_package "$cache/python/bin/python" python/bench/concurrency.py "$@" &&
+        with_package "$cache/python/bin/python" python/bench/arrays.py "$@"
 }
 
 prepare_faults() {
