@@ -25,7 +25,8 @@ class Pieces:
         self.pieces: list[Any] = []
         """Each is bytes, or a memoryview of bytes."""
         for is_large, run in itertools.groupby(buffers, key=lambda buffer: len(buffer) >= SPLIT_FROM):
-            self.pieces += map(memoryview, run) if is_large else [b"".join(run)]
+            neighbours = list(run)
+            self.pieces += map(memoryview, neighbours) if is_large else [b"".join(neighbours)]
 
     def __len__(self) -> int:
         return sum(map(len, self.pieces))
