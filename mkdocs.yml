@@ -86,6 +86,7 @@ nav:
       - Calls:
           - python.md
           - python-server.md
+          - serve-a-model.md
           - retries.md
           - typed.md
           - python-security.md

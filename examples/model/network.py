@@ -1,0 +1,34 @@
+"""A toy language model. It stands for your own, and knows nothing of pyro-cluster."""
+
+import time
+import zlib
+from collections.abc import Iterator
+
+import numpy as np
+from numpy.typing import NDArray
+
+STEP = 0.01  # seconds that a real model would wait for its GPU, for each token
+
+
+class Network:
+    def __init__(self, path: str) -> None:
+        with np.load(path) as weights:
+            self.version = int(weights["version"])
+            self._words: list[str] = weights["words"].tolist()
+            self._vectors: NDArray[np.float32] = weights["vectors"]
+
+    def embed(self, text: str) -> NDArray[np.float32]:
+        """Return a vector of length 1."""
+        rows = [zlib.crc32(word.encode()) % len(self._words) for word in text.split() or [""]]
+        total = self._vectors[rows].sum(axis=0)
+        vector: NDArray[np.float32] = total / np.linalg.norm(total)
+        return vector
+
+    def tokens(self, prompt: str) -> Iterator[str]:
+        """Continue a text without end. The same prompt always gives the same tokens."""
+        state = self.embed(prompt)
+        while True:
+            time.sleep(STEP)
+            best = int(np.argmax(self._vectors @ state))
+            state = np.roll(np.tanh(state + self._vectors[best]), 1)
+            yield self._words[best]

@@ -1,0 +1,22 @@
+"""Continues a stream at another member if its server dies."""
+
+from collections.abc import Callable, Iterable, Iterator
+from typing import TypeVar
+
+import pyro_cluster as pc
+
+T = TypeVar("T")
+
+
+def resumed(open_stream: Callable[[int], Iterable[T]], attempts: int = 3) -> Iterator[T]:
+    """Yield each item once. ``open_stream`` gets the number of items to skip."""
+    received = 0
+    for attempts_left in reversed(range(attempts)):
+        try:
+            for item in open_stream(received):
+                yield item
+                received += 1
+            return
+        except pc.OutcomeUnknown:
+            if not attempts_left:
+                raise
