@@ -154,7 +154,6 @@ func splitScript(args []string) (script string, rest []string) {
 func (f *runFlags) add(flags *pflag.FlagSet) {
 	f.addShared(flags)
 	flags.StringVar(&f.Rate, "rate", "", "open loop at this `rate` in calls per second, or steps such as 1000:10s,5000:10s")
-	flags.StringArrayVar(&f.Spike, "spike", nil, "`RATE@WHEN+DURATION`: raise the rate for a while, such as 2000@10s+5s; may be repeated")
 	flags.DurationVar(&f.Duration, "duration", f.Duration, "length of the measurement, unless --rate has steps")
 	flags.StringSliceVar(&f.Baseline, "baseline", nil, "first measure these baselines under the same load: `rawtcp,pyro5`")
 	flags.StringVar(&f.Control, "control", "", "serve the control object, which starts phases and stops the run, on `host:port`")
@@ -189,6 +188,7 @@ func (f *runFlags) addShared(flags *pflag.FlagSet) {
 	flags.Var(&enum{&f.Contract, loadtest.Contracts()}, "contract", "contract of the methods, which decides whether a call with an unknown outcome is retried")
 	flags.Var(&enum{&f.Serializer, []string{"serpent", "marshal", "json", "msgpack"}}, "serializer", "wire format (default: msgpack, or serpent with servers that lack it)")
 	flags.StringArrayVar(&f.Fault, "fault", nil, "`fault` to inject, such as kill:replica@5s+2s; may be repeated")
+	flags.StringArrayVar(&f.Spike, "spike", nil, "`RATE@WHEN+DURATION`: raise the rate for a while, such as 2000@10s+5s; may be repeated")
 	flags.StringArrayVar(&f.FaultExec, "fault-exec", nil, "`[ACTION=]COMMAND` that injects faults into external processes, such as 'ssh {host} systemctl kill -s {signal} pyro'; may be repeated")
 	flags.DurationVar(&f.FaultTimeout, "fault-timeout", f.FaultTimeout, "timeout of each --fault-exec command; above 30s, also the time that a spawned program gets after SIGTERM")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "print what the faults would do to an external target, and exit")

@@ -44,7 +44,9 @@ The exit code is 1 if no rate meets the SLO, or if any trial gets a wrong answer
 	}
 	flags := cmd.Flags()
 	f.addShared(flags)
-	flags.Lookup("next").Hidden = true // the flag exists only so that a search can explain why it is refused
+	// These flags exist only so that a search can explain why it refuses them.
+	flags.Lookup("next").Hidden = true
+	flags.Lookup("spike").Hidden = true
 	flags.StringVar(&f.Rate, "rate", "", fmt.Sprintf("`rate` of the first trial, in calls per second (default %d)", loadtest.DefaultStartRate))
 	flags.DurationVar(&f.Duration, "duration", f.Duration, "length of each trial, without the warm-up")
 	flags.IntVar(&f.maxRate, "max-rate", 0, "highest `rate` to try, in calls per second (default: no limit)")
