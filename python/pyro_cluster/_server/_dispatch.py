@@ -448,8 +448,12 @@ class Dispatcher:
         if capacity.covers_streams:
             capacity.release_stream(stream.call)
         outcome = EXCEPTION if stream.has_failed else OK
-        self.totals.count(outcome, stream.opening_seconds, stream.was_opened_late)
-        STATS.count_call(self.name, member, outcome, stream.opening_seconds, received=0, sent=0)
+        seconds = stream.opening_seconds
+        if stream.is_abandoned:
+            self.totals.count_abandoned(seconds, stream.timeout)
+        else:
+            self.totals.count(outcome, seconds, late=seconds > stream.timeout)
+        STATS.count_call(self.name, member, outcome, seconds, received=0, sent=0)
 
     def _batch(
         self,

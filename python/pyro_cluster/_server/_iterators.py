@@ -31,7 +31,10 @@ class Stream:
 
     call: CallInfo
     opening_seconds: float
-    was_opened_late: bool
+    timeout: float
+    """The seconds that the caller has allowed for the opening."""
+    is_abandoned: bool
+    """Whether the caller had hung up when the method returned, so that nobody knows the iterator's id."""
     has_failed: bool = False
 
 
@@ -64,7 +67,7 @@ class Iterators:
         key, lifetime = str(uuid.uuid4()), config.ITER_STREAM_LIFETIME
         call, now = context[CURRENT], time.monotonic()
         expires = now + lifetime if lifetime > 0 else math.inf
-        stream = Stream(call, opening_seconds=now - call._began, was_opened_late=now > call._deadline)
+        stream = Stream(call, now - call._began, call._deadline - call._began, is_abandoned=reader.is_lost())
         self._open[key] = _Open(items, stream, context, AnsweredCall(call), reader, expires)
         call._is_stream = True
         reader.latest_iterator = key
@@ -140,8 +143,10 @@ class Iterators:
 
     def detach(self, reader: Connection) -> None:
         """Keep the iterators of a closed connection for a while: the client may reconnect."""
-        for entry in self._open.copy().values():
-            if entry.reader is reader:
+        for key, entry in self._open.copy().items():
+            if entry.reader is reader and entry.stream.is_abandoned:
+                self.close(key)
+            elif entry.reader is reader:
                 entry.reader, entry.lingers_until = None, time.monotonic() + config.ITER_STREAM_LINGER
         if config.ITER_STREAM_LINGER <= 0:
             self._expire()

@@ -43,7 +43,9 @@ class Model:
             raise RuntimeError("out of memory")
         yield id(self)
 
-    def chat(self):
+    def chat(self, holds=False):
+        if holds:
+            self._hold("opening")
         return iter([id(self)])
 
     async def generate_async(self):

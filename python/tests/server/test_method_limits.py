@@ -147,6 +147,19 @@ def test_a_stock_reader_that_hangs_up_keeps_the_place_while_its_stream_lingers(s
     stream.proxy = None
 
 
+def test_a_stream_whose_caller_has_left_before_its_opening_does_not_linger(site, monkeypatch):
+    monkeypatch.setattr(Pyro5.config, "ITER_STREAM_LINGER", 10 * WAIT_TIMEOUT)
+    model = site.serve(max_concurrency_of={"chat": 1})
+    stock = site.stock()
+    stock._pyroBind()
+    stock._pyroTimeout = 0.05
+    with pytest.raises(Pyro5.errors.TimeoutError):
+        stock.chat(holds=True)
+    wait_until(lambda: model.events)
+    model.proceed.set()
+    assert list(site.proxy().chat())
+
+
 def test_a_call_that_opens_no_stream_frees_its_place_at_once(site, monkeypatch):
     @contextlib.contextmanager
     def refuse_some(call):

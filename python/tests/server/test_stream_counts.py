@@ -14,6 +14,10 @@ from waiting import WAIT_TIMEOUT, wait_until
 
 
 class Model:
+    def open_slowly(self):
+        time.sleep(1)  # From half a second on, a stock caller that hangs up has timed out.
+        return iter(())
+
     def tokens(self, last="c"):
         yield "a"
         yield "b"
@@ -82,17 +86,28 @@ def test_the_duration_of_a_stream_is_that_of_its_opening(served):
     assert 0 < served.sample("call_duration_seconds_sum", "tokens") <= opening
 
 
-def test_the_status_sees_that_all_streams_fail(served, shared_cluster):
-    def reported():
-        (member,) = json.loads(shared_cluster.run("ns", "members", served.name, "-o", "json"))
-        return member.get("stats", {}).get("total", {})
+def reported(nodes, served):
+    (member,) = json.loads(nodes.run("ns", "members", served.name, "-o", "json"))
+    return member.get("stats", {}).get("total", {})
 
+
+def test_the_status_sees_that_a_stream_has_opened_too_late(served, shared_cluster):
+    def time_out_and_ask():
+        with Pyro5.api.Proxy(served.uri) as stock, contextlib.suppress(Pyro5.errors.TimeoutError):
+            stock._pyroTimeout = 0.05
+            stock.open_slowly()
+        return reported(shared_cluster, served).get("late")
+
+    assert wait_until(time_out_and_ask, interval=0.5)
+
+
+def test_the_status_sees_that_all_streams_fail(served, shared_cluster):
     with pc.connect(shared_cluster.address, timeout=WAIT_TIMEOUT) as cluster:
 
         def fail_and_ask():
             with contextlib.suppress(RuntimeError):
                 list(cluster.proxy(served.name).tokens("error"))
-            stats = reported()
+            stats = reported(shared_cluster, served)
             return stats.get("errors") and stats
 
         stats = wait_until(fail_and_ask, interval=0.2)
