@@ -430,9 +430,11 @@ class Dispatcher:
 
     def count(self, call: CallInfo, outcome: str, received: int, sent: int, caller: Caller) -> None:
         call._has_ended = True
+        if call._member is None:
+            return
         if call._is_stream:
-            STATS.count_bytes(self.name, str(call._member), received, sent)
-        elif call._member is not None:
+            STATS.count_bytes(self.name, call._member, received, sent)
+        else:
             seconds = time.monotonic() - call._began
             may_be_abandoned = outcome != OK or seconds > SLOW  # asking the connection costs a system call
             if call._permitted:  # denials and unknown methods say nothing about this member
@@ -443,7 +445,9 @@ class Dispatcher:
             STATS.count_call(self.name, call._member, outcome, seconds, received, sent)
 
     def _end_stream(self, stream: Stream) -> None:
-        member = str(stream.call._member)
+        member = stream.call._member
+        if member is None:  # The iterator was an item of another stream, and not the result of a method.
+            return
         capacity = self.capacity_of(member)
         if capacity.covers_streams:
             capacity.release_stream(stream.call)

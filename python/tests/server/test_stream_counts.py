@@ -18,6 +18,9 @@ class Model:
         time.sleep(1)  # From half a second on, a stock caller that hangs up has timed out.
         return iter(())
 
+    def nested(self):
+        yield iter("ab")
+
     def tokens(self, last="c"):
         yield "a"
         yield "b"
@@ -74,6 +77,12 @@ def test_an_item_that_cannot_be_sent_fails_its_stream(served, cluster, method):
         list(getattr(cluster.proxy(served.name), method)("unsendable"))
     wait_until(lambda: any(served.outcomes(method)))
     assert served.outcomes(method) == [0, 1]
+
+
+def test_a_stream_that_is_an_item_is_not_a_call(served):
+    with Pyro5.api.Proxy(served.uri) as stock:
+        assert [list(inner) for inner in stock.nested()] == [["a", "b"]]
+    assert (served.outcomes("nested"), served.outcomes("None")) == ([1, 0], [0, 0])
 
 
 def test_the_duration_of_a_stream_is_that_of_its_opening(served):
