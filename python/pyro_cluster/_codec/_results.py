@@ -7,7 +7,7 @@ import collections
 import contextlib
 import typing
 from collections import abc
-from collections.abc import AsyncIterator, Awaitable
+from collections.abc import AsyncIterator, Awaitable, Iterator
 from typing import Any
 
 from .._errors import PyroError, ValueChangedWarning
@@ -51,7 +51,14 @@ class Result:
             return self._collected(items, serializer_id) if self._collects else self._async_items(items, serializer_id)
         if self._collects:
             return self.dump(list(items), serializer_id)
-        return (self._dump(self.item, item, serializer_id) for item in items)
+        return self._items(iter(items), serializer_id)
+
+    def _items(self, items: Iterator[Any], serializer_id: int) -> Iterator[Any]:
+        try:
+            for item in items:
+                yield self._dump(self.item, item, serializer_id)
+        finally:
+            del items  # Otherwise the traceback of an item that cannot be sent would delay the source's cleanup.
 
     async def _awaited(self, result: Awaitable[Any], serializer_id: int) -> Any:
         dumped = self.dump(await result, serializer_id)

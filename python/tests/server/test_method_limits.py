@@ -2,7 +2,9 @@
 
 import asyncio
 import contextlib
+import threading
 import time
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 
 import Pyro5.api
@@ -11,6 +13,7 @@ import pyro_cluster as pc
 import pytest
 from model_site import Model, ModelSite
 from multiplexed import until
+from prometheus_client import REGISTRY
 from waiting import WAIT_TIMEOUT, wait_until
 
 
@@ -133,6 +136,23 @@ def test_a_cancelled_async_stream_keeps_its_place_during_its_cleanup(site, pool,
     site.await_queued("chat")
     model.proceed.set()
     assert list(waiting.result())
+
+
+def test_a_typed_stream_cleans_up_before_it_frees_its_place_after_a_wrong_item(site):
+    @pc.typed
+    class Typed:
+        def numbers(self) -> Iterator[int]:
+            try:
+                yield threading.Lock()
+            finally:
+                ended_before_cleanup.append(REGISTRY.get_sample_value("pyro_server_calls_total", failures))
+
+    ended_before_cleanup = []
+    failures = {"object": site.name, "method": "numbers", "outcome": "exception"}
+    with pc.Server(site.name, Typed(), cluster=site.address, max_concurrency_of={"numbers": 1}):
+        with pytest.raises(pc.PyroError, match="cannot return its item"):
+            list(site.proxy().numbers())
+        assert ended_before_cleanup == [0]
 
 
 def test_a_stock_reader_that_hangs_up_keeps_the_place_while_its_stream_lingers(site, monkeypatch):
