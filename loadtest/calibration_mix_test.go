@@ -320,6 +320,32 @@ func TestCalibrateManyMixes(t *testing.T) {
 	calibrateMixes(t, 100)
 }
 
+// If half of the tasks are slow, the median of an interval is quick or slow by chance.  The replies of each task
+// vary by chance too.  Neither may pass for the effect of a fault, even if an interval is long.
+func TestCalibrateEvenMixes(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	const runs = 100
+	tasks := []mixTask{{name: "call", weight: 1, service: 25 * time.Millisecond}, {name: "stream", weight: 1, service: 450 * time.Millisecond}}
+	for _, rate := range []float64{12, 24} {
+		for _, interval := range []time.Duration{380 * time.Millisecond, time.Second} {
+			falseAlarms := 0
+			for seed := range uint64(runs) {
+				m := mix{seed: seed, tasks: tasks, rate: rate, callers: 64, effect: harmless}
+				cfg := m.config(t)
+				cfg.Interval = interval
+				if _, rep, _ := m.run(t, cfg); *rep.Faults[0].RecoveryMS != 0 {
+					falseAlarms++
+				}
+			}
+			t.Logf("calibration: at %g/s and intervals of %v, a harmless fault has a recovery time in %d of %d runs", rate, interval, falseAlarms, runs)
+			if falseAlarms > runs*len(tasks)/20 {
+				t.Errorf("at %g/s and intervals of %v, too many harmless faults have a recovery time", rate, interval)
+			}
+		}
+	}
+}
+
 // The service has no limit, so a search may end only at the generator's limit or at the highest rate.
 func TestCalibrateCapacityOfMixes(t *testing.T) {
 	tier.Long(t)

@@ -46,6 +46,8 @@ type normalService struct {
 	errorRate  float64 // share of failed calls
 	closedRate float64 // throughput of a closed loop
 	gapLimit   float64 // in milliseconds
+
+	isDrawnAtRandom bool // the calls are those of one workload of a mix, so their number varies by chance
 }
 
 // normalService returns false if no call succeeded before the first fault.
@@ -172,12 +174,20 @@ func likely(some, calls, p float64) bool {
 	if some == 0 || share <= extremeFactor*p {
 		return true
 	}
-	// The Chernoff bound of the binomial distribution's tail.
+	return chanceOfShare(share, calls, p) > byChance
+}
+
+// chanceOfShare bounds the probability that at least a share of some calls are hits, if each is one with the
+// probability p.  It is the Chernoff bound of the binomial distribution's tail.
+func chanceOfShare(share, calls, p float64) float64 {
+	if share <= p {
+		return 1
+	}
 	divergence := share * math.Log(share/p)
 	if share < 1 {
 		divergence += (1 - share) * math.Log((1-share)/(1-p))
 	}
-	return math.Exp(-calls*divergence) > byChance
+	return math.Exp(-calls * divergence)
 }
 
 // silences returns the unusually long periods in which a closed loop got no reply.  For a slow method,
@@ -220,20 +230,41 @@ func (examine symptom) each(intervals []Interval) []tally {
 // symptoms returns the signs of degradation that need a test of significance, since normal intervals
 // have them too.
 func (n normalService) symptoms() []symptom {
-	isSlow := func(micros, normal float64) bool { return micros > max(normal*slowFactor, normal+slowSlackMicros) }
+	isSlow := func(micros, normal float64) bool { return micros > slowAbove(normal) }
 	trials := func(v Interval) float64 {
 		if v.From >= n.load.DurationS { // after the load only the slowest calls are left
 			return 0
 		}
 		return min((v.To-v.From)/trialSeconds, float64(v.Good))
 	}
-	// A slow median affects most of a long interval, while a slow tail may be a single hiccup in it.
+	// A slow median affects most of a long interval, while a slow tail may be a single hiccup in it.  But if
+	// many normal calls are slow, as in a mix with a slow task, a slow median may be a single coincidence too.
+	slowShare := n.shareOfSlowCalls()
+	trialsOfMedian := func(v Interval) float64 {
+		mayBeChance := slowShare > 0 && chanceOfShare(0.5, float64(v.Good), slowShare) > significance
+		if mayBeChance {
+			return min(trials(v), 1)
+		}
+		return trials(v)
+	}
 	return []symptom{
-		func(v Interval) tally { return outcome(isSlow(v.Latency.P50, n.latency.P50), trials(v)) },
+		func(v Interval) tally { return outcome(isSlow(v.Latency.P50, n.latency.P50), trialsOfMedian(v)) },
 		func(v Interval) tally { return outcome(isSlow(v.Latency.P90, n.latency.P90), min(trials(v), 1)) },
 		func(v Interval) tally { return outcome(isSlow(v.Latency.P99, n.latency.P99), min(trials(v), 1)) },
 		n.starvation,
 	}
+}
+
+// slowAbove returns the latency above which a quantile counts as slow.  Both are in microseconds.
+func slowAbove(normal float64) float64 { return max(normal*slowFactor, normal+slowSlackMicros) }
+
+// shareOfSlowCalls returns the share of the normal calls that would count as a slow median.
+func (n normalService) shareOfSlowCalls() float64 {
+	h, _ := n.latency.Decode()
+	if h == nil {
+		return 0
+	}
+	return callsAbove(h, slowAbove(n.latency.P50)*nanosPerMicro).share()
 }
 
 // starvation is the symptom of an interval with under half of the normal replies.
@@ -245,7 +276,17 @@ func (n normalService) starvation(v Interval) tally {
 		rate = min(rate, n.expectedRate(0))
 	}
 	expected := rate * length
-	return outcome(float64(v.replies()) < expected/extremeFactor, min(length/trialSeconds, expected))
+	trials := min(length/trialSeconds, expected)
+	if n.isDrawnAtRandom && chanceOfHalf(expected) > significance {
+		trials = min(trials, 1)
+	}
+	return outcome(float64(v.replies()) < expected/extremeFactor, trials)
+}
+
+// chanceOfHalf bounds the probability that at most half of the expected calls are made, if they come at random.
+// It is the Chernoff bound of the Poisson distribution's tail.
+func chanceOfHalf(expected float64) float64 {
+	return math.Exp(-expected * (1 - math.Ln2) / 2)
 }
 
 func outcome(hit bool, trials float64) tally {

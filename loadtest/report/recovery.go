@@ -35,7 +35,9 @@ const notRecovered = -1.0
 // Service has recovered only if a call was answered normally after the last degradation.  The workloads of
 // a mix are also measured one by one, and the longest time counts.  For a rollout or rollback, the time is
 // that of its longest degradation.
-func (r *Report) MeasureRecovery() {
+func (r *Report) MeasureRecovery() { r.measureRecovery(false) }
+
+func (r *Report) measureRecovery(isPartOfMix bool) {
 	if len(r.Faults) == 0 {
 		return
 	}
@@ -44,6 +46,7 @@ func (r *Report) MeasureRecovery() {
 	if !known {
 		return
 	}
+	normal.isDrawnAtRandom = isPartOfMix
 	degraded := r.degradations(normal)
 	for i, f := range r.Faults {
 		r.Faults[i].RecoveryMS = new(r.recovery(f, degraded, normal))

@@ -48,7 +48,7 @@ func (r *Report) recoveryOfWork(name string) *Report {
 	for i := range part.Load.Steps {
 		part.Load.Steps[i].Rate *= share
 	}
-	part.MeasureRecovery()
+	part.measureRecovery(true)
 	return part
 }
 
