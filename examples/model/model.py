@@ -4,7 +4,7 @@ import functools
 import itertools
 import logging
 import os
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 import numpy as np
 import pyro_cluster as pc
@@ -35,8 +35,8 @@ class Model:
         return float(profile(network, user) @ network.embed(text))
 
     @pc.read_only
-    def generate(self, prompt: str, count: int, start: int = 0) -> Iterator[str]:
-        return itertools.islice(self._network.tokens(prompt), start, count)
+    def generate(self, prompt: str, count: int, earlier: Sequence[str] = ()) -> Iterator[str]:
+        return itertools.islice(self._network.tokens(prompt, earlier), count - len(earlier))
 
     @pc.idempotent
     def reload(self) -> int:

@@ -21,5 +21,5 @@ def score(rng: Random) -> None:
 
 @load.task
 def generate() -> None:
-    tokens = resumed(lambda start: model.generate("the cat", len(STORY), start))
+    tokens = resumed(lambda earlier: model.generate("the cat", len(STORY), earlier))
     assert list(tokens) == STORY

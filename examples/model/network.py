@@ -2,7 +2,7 @@
 
 import time
 import zlib
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 import numpy as np
 from numpy.typing import NDArray
@@ -24,11 +24,16 @@ class Network:
         vector: NDArray[np.float32] = total / np.linalg.norm(total)
         return vector
 
-    def tokens(self, prompt: str) -> Iterator[str]:
-        """Continue a text without end. The same prompt always gives the same tokens."""
+    def tokens(self, prompt: str, earlier: Iterable[str] = ()) -> Iterator[str]:
+        """Continue a prompt and the earlier tokens, without end. The same input always gives the same tokens."""
         state = self.embed(prompt)
+        for token in earlier:
+            state = self._after(state, token)
         while True:
             time.sleep(STEP)
-            best = int(np.argmax(self._vectors @ state))
-            state = np.roll(np.tanh(state + self._vectors[best]), 1)
-            yield self._words[best]
+            token = self._words[np.argmax(self._vectors @ state)]
+            state = self._after(state, token)
+            yield token
+
+    def _after(self, state: NDArray[np.float32], token: str) -> NDArray[np.float32]:
+        return np.roll(np.tanh(state + self._vectors[self._words.index(token)]), 1)

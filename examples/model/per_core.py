@@ -26,7 +26,8 @@ def serve(number: int) -> None:
 if __name__ == "__main__":
     spawn = multiprocessing.get_context("spawn")  # A fork is unsafe once CUDA or threads have started.
     servers = [spawn.Process(target=serve, args=[number]) for number in range(int(sys.argv[1]))]
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
+    for stop_signal in signal.SIGTERM, signal.SIGINT:
+        signal.signal(stop_signal, lambda *_: sys.exit(0))
     try:
         for server in servers:
             server.start()

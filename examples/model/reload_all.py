@@ -5,5 +5,8 @@ from model import Model
 
 with pc.connect() as cluster:
     for member in cluster.members("model"):
-        version = cluster.proxy(member.uri, Model, timeout=60).reload()
-        print(member.id, "has version", version)
+        if member.alive:
+            version = cluster.proxy(member.uri, Model, timeout=60).reload()
+            print(member.id, "has version", version)
+        else:
+            print(member.id, "was skipped:", member.reason)

@@ -8,14 +8,14 @@ import pyro_cluster as pc
 T = TypeVar("T")
 
 
-def resumed(open_stream: Callable[[int], Iterable[T]], attempts: int = 3) -> Iterator[T]:
-    """Yield each item once. ``open_stream`` gets the number of items to skip."""
-    received = 0
+def resumed(open_stream: Callable[[list[T]], Iterable[T]], attempts: int = 3) -> Iterator[T]:
+    """Yield each item once. ``open_stream`` gets the items so far, and continues after them."""
+    received: list[T] = []
     for attempts_left in reversed(range(attempts)):
         try:
             for item in open_stream(received):
+                received.append(item)
                 yield item
-                received += 1
             return
         except pc.OutcomeUnknown:
             if not attempts_left:

@@ -95,6 +95,13 @@ def test_calls_cache_reload_and_canary(cluster, project):
     assert sorted(member.weight for member in members(cluster)) == [3, 19, 19, 19]
 
 
+def test_a_reload_skips_a_member_that_has_died(cluster, project):
+    dead, _ = project.serve(cluster, 2)
+    dead.kill()
+    wait_until(lambda: len(members(cluster)) == 1)
+    assert project.run("reload_all.py").count("has version 1") == 1
+
+
 def test_tokens_stream_through_fastapi_and_a_hang_up_frees_the_place(cluster, project):
     @contextlib.contextmanager
     def get(count):
@@ -136,7 +143,7 @@ def test_a_resumed_stream_has_each_item_once(cluster, project, load_module):
     (first,) = project.serve(cluster, 1)
     model = cluster.proxy("model")
     whole = list(model.generate("the cat", 30))
-    tokens = load_module("resuming").resumed(lambda start: model.generate("the cat", 30, start))
+    tokens = load_module("resuming").resumed(lambda earlier: model.generate("the cat", 30, earlier))
     begun = [next(tokens) for _ in range(7)]
     project.serve(cluster, 1)
     first.kill()
