@@ -25,6 +25,15 @@ func answering(ctx context.Context, members []failover.Member, excused []python.
 	})
 }
 
+// stillAnswering probes servers again, and returns those that answer.
+func stillAnswering(ctx context.Context, servers []python.URI) []python.URI {
+	members := make([]failover.Member, len(servers))
+	for i, server := range servers {
+		members[i] = failover.Member{URI: server, Alive: true}
+	}
+	return answering(ctx, members, nil)
+}
+
 // answers reports whether a server answers a handshake, if only with a refusal.
 func answers(ctx context.Context, uri python.URI) bool {
 	proxy := core.NewProxy(uri, core.ProxyOptions{})

@@ -150,6 +150,7 @@ func (w *testbed) copiesWithoutServer(ctx context.Context, copies []*programCopy
 	// has just hit may still have answered, and must not pass for one of those.
 	allIdle, unowned := w.unmatched(ctx, w.copiesOf(copies[0].program), servers)
 	allIdle = slices.DeleteFunc(allIdle, func(c *programCopy) bool { return !slices.Contains(running, c) })
+	unowned = stillAnswering(ctx, unowned) // a server that was killed since its probe has no owner either
 	if len(unowned) >= len(allIdle) && slices.ContainsFunc(unowned, isNew) {
 		return nil
 	}

@@ -105,6 +105,26 @@ func TestPauseDoesNotMakeAHangingCopyReady(t *testing.T) {
 	}
 }
 
+// A kill may hit between the probe of a server and the search for the process that owns its port.
+func TestKilledServerDoesNotMakeAHangingCopyReady(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	h := newHangingRestart(t, "shop")
+	service, err := h.service(t.Context(), "shop")
+	if err != nil {
+		t.Fatal(err)
+	}
+	servers := answering(t.Context(), service.members, nil)
+	restart := h.inject(t, fault.Kill, "shop2")
+	if idle := h.copiesWithoutServer(t.Context(), h.copies[:1], servers, nil); len(idle) != 1 {
+		t.Errorf("shop1 counts as ready, with the servers %v", servers)
+	}
+	h.awaitHealed(t)
+	if err := restart(t.Context()); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestRandomTargetIsReadyIfAnyIs(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
