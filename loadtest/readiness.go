@@ -22,7 +22,8 @@ const (
 	probeTimeout = 2 * time.Second // limit for one request to a node or program
 )
 
-// errPaused is why a copy is not ready while a fault has paused it.  Its time to get ready begins anew afterwards.
+// errPaused is why a copy is not ready while a fault has paused it, or one of its countedCopies.  Its time to get
+// ready begins anew afterwards.
 var errPaused = errors.New("it is paused")
 
 // awaitPrograms returns when every copy of a program serves, except those that a fault keeps down.
@@ -119,6 +120,9 @@ func (w *testbed) checkCopies(ctx context.Context, p *program, copies []*program
 	workers := countWorking(running, w.workers(ctx, p.name))
 	if workers >= len(running) {
 		return nil, nil
+	}
+	if len(w.running(namesOf(running))) < len(running) {
+		return idle[0], errPaused // a paused copy cannot join, so the count can be complete only after its pause
 	}
 	found := fmt.Sprintf("found %d", max(len(servers), workers))
 	if len(servers) >= len(running) {

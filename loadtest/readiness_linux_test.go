@@ -2,6 +2,7 @@ package loadtest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -123,6 +124,23 @@ func TestKilledServerDoesNotMakeAHangingCopyReady(t *testing.T) {
 	if err := restart(t.Context()); err != nil {
 		t.Error(err)
 	}
+}
+
+// While a newer worker is paused, nobody can tell whose worker has joined.  That must not use up --ready-timeout.
+func TestPauseOfANewerWorkerStopsTheClock(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	h := newHangingRestart(t, "worker")
+	hanging, newer := h.copies[0], h.copies[1]
+	h.restartWorker(t, newer)
+	resume := h.inject(t, fault.Pause, newer.name)
+	if _, err := h.checkCopies(t.Context(), hanging.program, []*programCopy{hanging}, nil); !errors.Is(err, errPaused) {
+		t.Errorf("got %v, want %v", err, errPaused)
+	}
+	if err := resume(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	h.awaitHealed(t)
 }
 
 func TestRandomTargetIsReadyIfAnyIs(t *testing.T) {
