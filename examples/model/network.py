@@ -36,4 +36,6 @@ class Network:
             yield token
 
     def _after(self, state: NDArray[np.float32], token: str) -> NDArray[np.float32]:
-        return np.roll(np.tanh(state + self._vectors[self._words.index(token)]), 1)
+        vector = self._vectors[self._words.index(token)]
+        mixed: NDArray[np.float32] = np.tanh(state + vector)
+        return np.roll(mixed, 1)
