@@ -64,6 +64,8 @@ _IS_LEADER = _ANNOTATION.pack(_annotations.IS_LEADER.encode(), 0)
 
 _PACKED_RESULT = 0x91  # msgpack's array of one
 
+_are_scalars_but_not_bytes = (_packed.SCALARS_AND_BYTES - {bytes}).issuperset
+
 _FINGERPRINT = _ANNOTATION.pack(_annotations.FINGERPRINTS.encode(), 4)
 _FINGERPRINT_SIZE = len(_FINGERPRINT) + 4
 _AFTER_TYPED_HEADER = struct.Struct("!8s4sB")  # _FINGERPRINT, its value, and the first byte of the payload
@@ -78,10 +80,9 @@ def write_request(
 ) -> bytes | None:
     """Return the request for a call whose arguments are all scalars. ``annotations`` are those after the deadline."""
     _, _, args, kwargs = call
-    kinds = set(map(type, args))
-    if not _packed.are_scalars(kinds) or (kwargs and not _packed.are_scalar_keywords(kwargs)):
+    if not _are_scalars_but_not_bytes(map(type, args)) and not _are_scalars_or_small_bytes(args):
         return None
-    if bytes in kinds and any(map(_is_large_bytes, args)):  # The slow path would have to pack them again.
+    if kwargs and not _packed.are_scalar_keywords(kwargs):
         return None
     try:
         payload = _packed.pack_simple(call)
@@ -96,8 +97,11 @@ def write_request(
     return head + annotations + payload
 
 
-def _is_large_bytes(value: object) -> bool:
-    return type(value) is bytes and len(value) > _LARGEST
+def _are_scalars_or_small_bytes(args: tuple[Any, ...]) -> bool:
+    """Large bytes are left alone, since the slow path would have to pack them again."""
+    if not _packed.are_scalars(map(type, args)):
+        return False
+    return all(len(value) <= _LARGEST for value in args if type(value) is bytes)
 
 
 def read_request(received: bytes, typed: bool = False) -> Request | None:
