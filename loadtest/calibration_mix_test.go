@@ -50,6 +50,7 @@ type mixTask struct {
 	weight  int
 	service time.Duration
 	growth  float64 // seconds by which its latency grows in each second
+	scatter float64 // standard deviation of the logarithm of its latency
 }
 
 // mix is a load and its service.  The fault hits the first task.
@@ -93,7 +94,9 @@ type taskRun struct {
 
 // serve returns how a task ends if it begins at the given time.
 func (m mix) serve(task mixTask, begin time.Duration) taskRun {
-	jitter := 0.8 + 0.4*rand.New(rand.NewPCG(m.seed, uint64(begin))).Float64()
+	rng := rand.New(rand.NewPCG(m.seed, uint64(begin)))
+	jitter := 0.8 + 0.4*rng.Float64()
+	jitter *= math.Exp(task.scatter * rng.NormFloat64())
 	service := time.Duration(jitter*float64(task.service) + task.growth*float64(max(begin, 0)))
 	run := taskRun{task: task.name, begin: begin, end: begin + service}
 	isOver := begin >= mixHealedAt && (!m.forGood || m.effect == pauses)
@@ -342,6 +345,32 @@ func TestCalibrateEvenMixes(t *testing.T) {
 			if falseAlarms > runs*len(tasks)/20 {
 				t.Errorf("at %g/s and intervals of %v, too many harmless faults have a recovery time", rate, interval)
 			}
+		}
+	}
+}
+
+// If latency is scattered, many normal calls are slow.  An interval in which nearly all are slow must still show.
+func TestCalibrateScatteredLatency(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	const runs = 40
+	call := mixTask{name: "call", weight: 1, service: 25 * time.Millisecond, scatter: 1}
+	stream := mixTask{name: "stream", weight: 1, service: 450 * time.Millisecond, scatter: 0.6}
+	for _, tasks := range [][]mixTask{{call}, {call, stream}} {
+		noticed := map[effect]int{}
+		for _, effect := range []effect{harmless, crawls} {
+			for seed := range uint64(runs) {
+				m := mix{seed: seed, tasks: tasks, rate: 15 * float64(len(tasks)), callers: 64, effect: effect}
+				cfg := m.config(t)
+				cfg.Interval = time.Second
+				if _, rep, _ := m.run(t, cfg); *rep.Faults[0].RecoveryMS != 0 {
+					noticed[effect]++
+				}
+			}
+		}
+		t.Logf("calibration: with %d tasks, the faults have a recovery time in %v of %d runs", len(tasks), noticed, runs)
+		if noticed[harmless] > runs*len(tasks)/20 || noticed[crawls] < runs*9/10 {
+			t.Errorf("with %d tasks, too many recovery times are wrong", len(tasks))
 		}
 	}
 }

@@ -20,6 +20,9 @@ const (
 	// trialSeconds is the span that counts as one trial in a test of significance, however many calls
 	// it has, since a single hiccup delays all of them.
 	trialSeconds = 0.1
+	// maxTrialsByChance limits the trials of an interval whose slow median may be a coincidence.  It is
+	// the number that an interval has in a run of a minute.  With fewer, a brief slowdown would be missed.
+	maxTrialsByChance = 2.5
 )
 
 // A degradation is a span in which service was not normal.
@@ -47,6 +50,7 @@ type normalService struct {
 	closedRate float64 // throughput of a closed loop
 	gapLimit   float64 // in milliseconds
 
+	isSumOfMix      bool // the calls are those of several workloads together
 	isDrawnAtRandom bool // the calls are those of one workload of a mix, so their number varies by chance
 }
 
@@ -238,14 +242,21 @@ func (n normalService) symptoms() []symptom {
 		return min((v.To-v.From)/trialSeconds, float64(v.Good))
 	}
 	// A slow median affects most of a long interval, while a slow tail may be a single hiccup in it.  But if
-	// many normal calls are slow, as in a mix with a slow task, a slow median may be a single coincidence too.
-	slowShare := n.shareOfSlowCalls()
+	// many normal calls are slow, as in a mix with a slow task, a slow median may be a coincidence too.
+	normalShare := n.shareOfSlowCalls(n.latency)
 	trialsOfMedian := func(v Interval) float64 {
-		mayBeChance := slowShare > 0 && chanceOfShare(0.5, float64(v.Good), slowShare) > significance
-		if mayBeChance {
+		share := 0.5
+		if isSlow(v.Latency.P50, n.latency.P50) {
+			share = max(share, n.shareOfSlowCalls(v.Latency))
+		}
+		mayBeChance := normalShare > 0 && chanceOfShare(share, float64(v.Good), normalShare) > significance
+		switch {
+		case !mayBeChance:
+			return trials(v)
+		case n.isSumOfMix: // this hides nothing, since each workload is evaluated by itself too
 			return min(trials(v), 1)
 		}
-		return trials(v)
+		return min(trials(v), maxTrialsByChance)
 	}
 	return []symptom{
 		func(v Interval) tally { return outcome(isSlow(v.Latency.P50, n.latency.P50), trialsOfMedian(v)) },
@@ -258,9 +269,9 @@ func (n normalService) symptoms() []symptom {
 // slowAbove returns the latency above which a quantile counts as slow.  Both are in microseconds.
 func slowAbove(normal float64) float64 { return max(normal*slowFactor, normal+slowSlackMicros) }
 
-// shareOfSlowCalls returns the share of the normal calls that would count as a slow median.
-func (n normalService) shareOfSlowCalls() float64 {
-	h, _ := n.latency.Decode()
+// shareOfSlowCalls returns the share of some calls that would count as a slow median.
+func (n normalService) shareOfSlowCalls(calls Latency) float64 {
+	h, _ := calls.Decode()
 	if h == nil {
 		return 0
 	}

@@ -46,7 +46,7 @@ func (r *Report) measureRecovery(isPartOfMix bool) {
 	if !known {
 		return
 	}
-	normal.isDrawnAtRandom = isPartOfMix
+	normal.isSumOfMix, normal.isDrawnAtRandom = len(r.Works) > 1, isPartOfMix
 	degraded := r.degradations(normal)
 	for i, f := range r.Faults {
 		r.Faults[i].RecoveryMS = new(r.recovery(f, degraded, normal))
