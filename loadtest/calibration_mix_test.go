@@ -375,6 +375,25 @@ func TestCalibrateScatteredLatency(t *testing.T) {
 	}
 }
 
+// A slowdown of a dozen scattered calls is hard to see.  Two normal intervals must suffice in most runs.
+func TestSlowdownShowsAfterFewNormalIntervals(t *testing.T) {
+	t.Parallel()
+	const runs = 40
+	missed := 0
+	call := mixTask{name: "call", weight: 1, service: 25 * time.Millisecond, scatter: 1.5}
+	for seed := range uint64(runs) {
+		m := mix{seed: seed, tasks: []mixTask{call}, rate: 3, callers: 64, effect: crawls}
+		cfg := m.config(t)
+		cfg.Interval = 5 * time.Second
+		if _, rep, _ := m.run(t, cfg); *rep.Faults[0].RecoveryMS == 0 {
+			missed++
+		}
+	}
+	if missed > runs/3 {
+		t.Errorf("the fault has no recovery time in %d of %d runs", missed, runs)
+	}
+}
+
 // The service has no limit, so a search may end only at the generator's limit or at the highest rate.
 func TestCalibrateCapacityOfMixes(t *testing.T) {
 	tier.Long(t)

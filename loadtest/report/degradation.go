@@ -22,7 +22,8 @@ const (
 	trialSeconds = 0.1
 	// maxTrialsByChance limits the trials of an interval whose slow median may be a coincidence.  It is
 	// the number that an interval has in a run of a minute.  With fewer, a brief slowdown would be missed.
-	maxTrialsByChance = 2.5
+	maxTrialsByChance  = 2.5
+	minNormalIntervals = 10 // see canAllowForChance
 )
 
 // A degradation is a span in which service was not normal.
@@ -50,7 +51,7 @@ type normalService struct {
 	closedRate float64 // throughput of a closed loop
 	gapLimit   float64 // in milliseconds
 
-	isSumOfMix      bool // the calls are those of several workloads together
+	isSumOfMix      bool // the calls are those of several workloads, each of which is also evaluated alone
 	isDrawnAtRandom bool // the calls are those of one workload of a mix, so their number varies by chance
 }
 
@@ -249,7 +250,7 @@ func (n normalService) symptoms() []symptom {
 		if isSlow(v.Latency.P50, n.latency.P50) {
 			share = max(share, n.shareOfSlowCalls(v.Latency))
 		}
-		mayBeChance := normalShare > 0 && chanceOfShare(share, float64(v.Good), normalShare) > significance
+		mayBeChance := n.canAllowForChance() && normalShare > 0 && chanceOfShare(share, float64(v.Good), normalShare) > significance
 		switch {
 		case !mayBeChance:
 			return trials(v)
@@ -265,6 +266,10 @@ func (n normalService) symptoms() []symptom {
 		n.starvation,
 	}
 }
+
+// canAllowForChance reports whether the normal time has enough intervals for each to count as fewer trials.
+// With too few normal trials, not even a clear degradation would be significant.
+func (n normalService) canAllowForChance() bool { return len(n.intervals) >= minNormalIntervals }
 
 // slowAbove returns the latency above which a quantile counts as slow.  Both are in microseconds.
 func slowAbove(normal float64) float64 { return max(normal*slowFactor, normal+slowSlackMicros) }
@@ -288,7 +293,7 @@ func (n normalService) starvation(v Interval) tally {
 	}
 	expected := rate * length
 	trials := min(length/trialSeconds, expected)
-	if n.isDrawnAtRandom && chanceOfHalf(expected) > significance {
+	if n.isDrawnAtRandom && n.canAllowForChance() && chanceOfHalf(expected) > significance {
 		trials = min(trials, 1)
 	}
 	return outcome(float64(v.replies()) < expected/extremeFactor, trials)

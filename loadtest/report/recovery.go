@@ -46,7 +46,9 @@ func (r *Report) measureRecovery(isPartOfMix bool) {
 	if !known {
 		return
 	}
-	normal.isSumOfMix, normal.isDrawnAtRandom = len(r.Works) > 1, isPartOfMix
+	hasIntervalsByWork := !slices.ContainsFunc(r.Works, func(w Work) bool { return len(w.Intervals) != len(r.Intervals) })
+	normal.isSumOfMix = len(r.Works) > 1 && hasIntervalsByWork
+	normal.isDrawnAtRandom = isPartOfMix
 	degraded := r.degradations(normal)
 	for i, f := range r.Faults {
 		r.Faults[i].RecoveryMS = new(r.recovery(f, degraded, normal))
