@@ -110,7 +110,7 @@ func (w *testbed) checkCopies(ctx context.Context, p *program, copies []*program
 	}
 	service, err := w.service(ctx, p.name)
 	servers := answering(ctx, service.members, others)
-	idle := w.copiesWithoutServer(ctx, copies, servers, others)
+	idle := w.copiesWithoutLiveServer(ctx, copies, servers, others)
 	if len(idle) == 0 {
 		return nil, nil
 	}
@@ -138,6 +138,21 @@ func (w *testbed) checkCopies(ctx context.Context, p *program, copies []*program
 	return idle[0], fmt.Errorf("waited for %d servers or workers of the group, replicated object or consumer group %q, and %s", len(running), p.name, found)
 }
 
+// copiesWithoutLiveServer is like copiesWithoutServer, but probes the servers again before it reports that every
+// copy has one.  A server that was killed since its first probe has no owner, and would pass for one in a container.
+func (w *testbed) copiesWithoutLiveServer(ctx context.Context, copies []*programCopy, servers, others []python.URI) []*programCopy {
+	for {
+		if idle := w.copiesWithoutServer(ctx, copies, servers, others); len(idle) > 0 {
+			return idle
+		}
+		live := stillAnswering(ctx, servers)
+		if len(live) == len(servers) {
+			return nil
+		}
+		servers = live
+	}
+}
+
 // copiesWithoutServer returns those of a program's copies that have none of the servers.  It avoids looking
 // for listeners where it can, since that takes CPU time from the service under test.
 func (w *testbed) copiesWithoutServer(ctx context.Context, copies []*programCopy, servers, others []python.URI) []*programCopy {
@@ -154,7 +169,6 @@ func (w *testbed) copiesWithoutServer(ctx context.Context, copies []*programCopy
 	// has just hit may still have answered, and must not pass for one of those.
 	allIdle, unowned := w.unmatched(ctx, w.copiesOf(copies[0].program), servers)
 	allIdle = slices.DeleteFunc(allIdle, func(c *programCopy) bool { return !slices.Contains(running, c) })
-	unowned = stillAnswering(ctx, unowned) // a server that was killed since its probe has no owner either
 	if len(unowned) >= len(allIdle) && slices.ContainsFunc(unowned, isNew) {
 		return nil
 	}
