@@ -98,6 +98,32 @@ def test_large_arrays_between_versions(release, released_end):
             assert run(cluster, client, target, application=application) == 1, target
 
 
+STREAMS = """
+import json, pyro_cluster as pc
+streams = [pc.connect(timeout=60).proxy("model").generate() for _ in range(8)]
+try:
+    pc.connect(timeout=2).proxy("model").generate()
+except pc.NotExecuted:
+    print(json.dumps(sorted(next(stream) for stream in streams)))
+"""
+
+
+@pytest.mark.parametrize("release", ["0.9"])
+def test_streams_of_a_released_client_obey_the_limits_of_methods(release):
+    class Model:
+        def __init__(self, places):
+            self.places = places
+
+        def generate(self):
+            yield self.places
+
+    with cluster_of(TODAY) as cluster, contextlib.ExitStack() as stack:
+        for places in 1, 7:
+            limits = {"generate": places}
+            stack.enter_context(pc.Server("model", Model(places), cluster=cluster.address, max_concurrency_of=limits))
+        assert run(cluster, release, application=[sys.executable, "-c", STREAMS]) == [1] + [7] * 7
+
+
 MEETING = """
 import sys, threading, pyro_cluster as pc
 class Meeting:
