@@ -342,7 +342,8 @@ class Retries:
         """Point to the guide, once, if the call may be silencing one member after another. It may as well be a victim."""
         group, call = self._group, self._call
         is_at_nodes = group.policy.calls_nodes or any(attempt.is_at_node for attempt in call.attempts)
-        if len(call.attempts) < 2 or call.max_crashes < math.inf or is_at_nodes or group.has_warned_of_silence:
+        may_stop_group = len(call.attempts) >= 2 and call.max_crashes == math.inf and not is_at_nodes
+        if not may_stop_group or group.has_warned_of_silence:
             return
         group.has_warned_of_silence = True
         log.warning(

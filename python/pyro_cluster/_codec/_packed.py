@@ -72,9 +72,11 @@ def pack_typed_call(
     Return the message and the fingerprints of all arguments. Both are empty if the call needs serpent.
     """
     try:
-        parts = list(map(_as_part, args)), {name: _as_part(value) for name, value in kwargs.items()}
-        is_large = max(map(len, chain(parts[0], parts[1].values()))) >= SPLIT_FROM
-        message = _in_pieces(target, method, *parts) if is_large else pack_simple([target, method, *parts])
+        positional = list(map(_as_part, args))
+        named = {name: _as_part(value) for name, value in kwargs.items()}
+        largest = max(map(len, chain(positional, named.values())))
+        call = target, method, positional, named
+        message = _in_pieces(*call) if largest >= SPLIT_FROM else pack_simple(call)
     except TOO_MUCH:
         return b"", b""
     return message, b"".join([getattr(value, "fingerprint", _NO_FINGERPRINT) for value in (*args, *kwargs.values())])
