@@ -45,17 +45,18 @@ func newCall(g *globals) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "call OBJECT METHOD [ARG...]",
 		Short: "Call a method of an object or of an object group",
-		Long: `call calls a method and prints its result: text as it is, everything else as JSON, and the items of a stream one by one as they come.
+		Long: `call calls a method and prints the result.  Strings are printed as they are, and other values as JSON.  The items of a stream are printed as they arrive.
 
 OBJECT is a URI:
-  PYRONAME:bank                     a name or an object group, known to the nodes of --ns
-  PYRONAME:bank@n1:9090,n2:9090     the same, known to these nodes
+  PYRONAME:bank                     a name or an object group, looked up on the nodes in --ns
+  PYRONAME:bank@n1:9090,n2:9090     the same, looked up on the given nodes
   PYRO:bank@h1:7000,h2:7000         an object on one or several servers, without a name server
   PYROMETA:printer,floor:3          any object that has these tags
-  PYRO://h1:7000/bank               an older form, like PYRONAME://n1/bank and PYROLOC://h1:7000/bank
+  PYRO://h1:7000/bank               an older syntax, as are PYRONAME://n1/bank and PYROLOC://h1:7000/bank
 
-An argument that is JSON is sent as that value (5, true, null, [1,2], {"a":1}, "5"), and any other as text; --string sends all as text.
-A call that surely did not run is sent again to another server of the group; with --idempotent also one that may have run.`,
+An argument that is valid JSON (5, true, null, [1,2], {"a":1}, "5") is sent as that value, and any other argument as a string.  --string sends all arguments as strings.
+
+If a failed call definitely did not run, it is retried on another server of the group.  With --idempotent, a call that may have run is retried too.`,
 		Example: `  pyro-cluster call PYRONAME:jokegen joke Irmen
   pyro-cluster call PYRONAME:bank balance irmen --kw currency=EUR --idempotent
   pyro-cluster call PYRO:bank@db1.example.org:7000 balance irmen -o json
@@ -70,20 +71,20 @@ A call that surely did not run is sent again to another server of the group; wit
 	}
 	flags := cmd.Flags()
 	flags.StringArrayVar(&f.kwargs, "kw", nil, "keyword argument, `name=value`; may be repeated")
-	flags.Var(&enum{&f.serializer, []string{"serpent", "marshal", "json", "msgpack"}}, "serializer", "how arguments travel (default: msgpack, or serpent with servers that lack it)")
+	flags.Var(&enum{&f.serializer, []string{"serpent", "marshal", "json", "msgpack"}}, "serializer", "serializer for the call (default: msgpack, or serpent if the server does not support msgpack)")
 	f.addHandshake(flags)
-	flags.BoolVar(&f.allText, "string", false, "send all arguments as text")
-	flags.BoolVar(&f.attr, "attr", false, "METHOD is an attribute: read it, or write it if there is an ARG")
-	flags.BoolVar(&f.idempotent, "idempotent", false, "running the method twice does no harm, even if others call it in between")
-	flags.Var(&enum{&f.pick, failover.PickerNames()}, "pick", "which member of a group gets the call")
+	flags.BoolVar(&f.allText, "string", false, "send all arguments as strings")
+	flags.BoolVar(&f.attr, "attr", false, "treat METHOD as an attribute: read it, or set it if an ARG is given")
+	flags.BoolVar(&f.idempotent, "idempotent", false, "declare that the method is safe to run twice, even if other clients call it in between")
+	flags.Var(&enum{&f.pick, failover.PickerNames()}, "pick", "how to choose the group member that gets the call")
 	flags.BoolVar(&f.oneway, "oneway", false, "do not wait for the method to run")
 	flags.BoolVar(&f.traceback, "traceback", false, "print the remote traceback of an exception")
-	flags.BoolVar(&f.receipt, "explain", false, "print which servers were tried, what happened to each, and how long it took")
+	flags.BoolVar(&f.receipt, "explain", false, "print which servers were tried, the outcome of each attempt, and how long it took")
 	return cmd
 }
 
 func (f *callFlags) addHandshake(flags *pflag.FlagSet) {
-	flags.StringVar(&f.handshakeFile, "handshake-file", "", "`file` with the handshake that the object's servers require: a secret or a token in its first line, or a JSON object")
+	flags.StringVar(&f.handshakeFile, "handshake-file", "", "`file` with the handshake that the object's servers require: either a secret or token on the first line, or a JSON object")
 }
 
 func (f *callFlags) run(g *globals, cmd *cobra.Command, args []string) error {

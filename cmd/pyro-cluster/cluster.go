@@ -21,12 +21,12 @@ func newClusterMembers(g *globals) *cobra.Command {
 	return &cobra.Command{
 		Use:   "members",
 		Short: "List the nodes and their health",
-		Long: `members queries each node, including those that the others name. It needs no quorum. The exit code is 3 if no node
-is ready.
+		Long: `members queries every node, including nodes that it learns about from the others. It works without a quorum. The exit
+code is 3 if no node is ready.
 
-A node is ALIVE if it answers this command or another node, and READY as its /readyz says. LAG counts the log
-entries by which it trails the most advanced node. LEADER is the node that it follows. Problems and disagreements go
-to standard error. -o json also has each node's log store.`,
+A node is ALIVE if it responds to this command or to another node. READY is the result of its /readyz. LAG is the number
+of log entries by which it trails the most up-to-date node. LEADER is the node that it follows. Problems, and
+disagreements between nodes, are printed to standard error. With -o json, the output includes each node's log store.`,
 		Example: "  pyro-cluster cluster members\n  pyro-cluster cluster members -o json",
 		Args:    exactly(),
 		RunE:    func(cmd *cobra.Command, _ []string) error { return g.listNodes(cmd) },
@@ -36,7 +36,7 @@ to standard error. -o json also has each node's log store.`,
 func newClusterLeader(g *globals) *cobra.Command {
 	return &cobra.Command{
 		Use:     "leader",
-		Short:   "Print the leader's host:port for clients",
+		Short:   "Print the host:port at which clients reach the leader",
 		Example: "  pyro-cluster cluster leader --ns n1:9090,n2:9090,n3:9090",
 		Args:    exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -97,8 +97,8 @@ func newClusterRemove(g *globals) *cobra.Command {
 	return &cobra.Command{
 		Use:   "remove NODE",
 		Short: "Remove a node from the cluster permanently",
-		Long: `remove removes a node, given by its host, name or id, from the cluster. If the node runs, it stops. Its id is never
-accepted again, so it needs an empty data directory to come back. A removal that would leave no quorum is refused.`,
+		Long: `remove removes a node from the cluster. NODE is a host, a name or an id. If the node is running, it stops. Its id is never
+accepted again, so it can only rejoin with an empty data directory. The removal is refused if the cluster would lose its quorum.`,
 		Example: "  pyro-cluster cluster remove n-7e537397",
 		Args:    exactly("NODE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -116,8 +116,8 @@ func newClusterPage(g *globals) *cobra.Command {
 	return &cobra.Command{
 		Use:   "page",
 		Short: "Print a sign-in link for the web UI of a node",
-		Long: `page prints a single-use link to the web UI of the node that answers. Whoever opens it within two minutes is signed
-in with your permissions.`,
+		Long: `page prints a single-use link to the web UI of the node that answers the command. Whoever opens the link within two
+minutes is signed in with your permissions.`,
 		Example: "  pyro-cluster cluster page\n  pyro-cluster cluster page --ns n2:9090",
 		Args:    exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {

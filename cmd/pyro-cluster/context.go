@@ -26,10 +26,10 @@ type contexts struct {
 
 func newContext(g *globals) *cobra.Command {
 	cmd := newGroup("context", "Save connection settings under a name",
-		`context stores connection settings under a name: --ns, --timeout, the flags for TLS and --secret-file.
+		`context stores connection settings under a name: --ns, --timeout, the TLS flags and --secret-file.
 
-Commands use the current context unless --context names another.  None is used when --ns, PCLUSTER_NS or PYRO_NS_HOST names the nodes.
-Contexts are in a file in your configuration directory.  It has the names of files with keys and secrets, never their content.`,
+Commands use the current context unless you select another with --context.  No context is used if the nodes are given by --ns, PCLUSTER_NS or PYRO_NS_HOST.
+Contexts are stored in a file in your configuration directory.  That file holds the paths of key and secret files, never their contents.`,
 		newContextAdd(g), newContextList(g), newContextUse(g), newContextShow(g), newContextRemove(g))
 	for _, c := range cmd.Commands() {
 		addNote(c, typedNote, append([]string{"context"}, connectionFlags...))
@@ -41,7 +41,7 @@ func newContextAdd(g *globals) *cobra.Command {
 	var force, use bool
 	cmd := &cobra.Command{
 		Use:   "add NAME --ns HOST:PORT,...",
-		Short: "Save the flags of a connection under a name",
+		Short: "Save connection flags as a named context",
 		Example: `  pyro-cluster context add dev --ns localhost:9090 --use
   pyro-cluster context add prod --ns n1.example.org:9090,n2.example.org:9090 --tls-ca ca.pem --secret-file ~/.pyro-secret`,
 		Args: exactly("NAME"),
@@ -76,7 +76,7 @@ func newContextAdd(g *globals) *cobra.Command {
 		},
 	}
 	cmd.Flags().BoolVar(&force, "force", false, "replace the context if it exists")
-	cmd.Flags().BoolVar(&use, "use", false, "make it the current one")
+	cmd.Flags().BoolVar(&use, "use", false, "make it the current context")
 	return cmd
 }
 
@@ -168,7 +168,7 @@ func newContextUse(g *globals) *cobra.Command {
 	var none bool
 	cmd := &cobra.Command{
 		Use:   "use NAME | --none",
-		Short: "Make a context the current one",
+		Short: "Set the current context",
 		Example: `  pyro-cluster context use prod
   pyro-cluster context use --none`,
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -192,14 +192,14 @@ func newContextUse(g *globals) *cobra.Command {
 			return g.printDone(cmd, "using", cmp.Or(name, "no context"), !none)
 		},
 	}
-	cmd.Flags().BoolVar(&none, "none", false, "have no current context")
+	cmd.Flags().BoolVar(&none, "none", false, "unset the current context")
 	return cmd
 }
 
 func newContextShow(g *globals) *cobra.Command {
 	return &cobra.Command{
 		Use:     "show [NAME]",
-		Short:   "Print what a context holds; without NAME, the current one",
+		Short:   "Print the settings of a context (default: the current context)",
 		Example: "  pyro-cluster context show prod",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {

@@ -22,13 +22,13 @@ func newDescribe(g *globals) *cobra.Command {
 	f := &callFlags{}
 	cmd := &cobra.Command{
 		Use:   "describe OBJECT",
-		Short: "Show what an object offers: methods, parameters, attributes",
-		Long: `describe lists the methods and attributes of an object, or of a member of an object group.  OBJECT is a URI as for "pyro-cluster call".
+		Short: "Show the methods, parameters and attributes of an object",
+		Long: `describe lists the methods and attributes of an object, or of one member of an object group.  OBJECT is a URI, as for "pyro-cluster call".
 
-Servers in Go publish the types of parameters, too.  They know the names of parameters if they were registered with them, and descriptions of
-methods if these were given, which code of "pyro-cluster gen" does.  Servers with the Python package publish parameters and type hints, but no
-values of defaults and no docstrings.  Stock Pyro servers publish only the names of methods and attributes, and so do the nodes for a replicated
-Python object.`,
+The amount of detail depends on the server.  Go servers publish parameter types.  They also publish parameter names and method descriptions if the object was
+registered with them, as it is by code from "pyro-cluster gen".  Servers that use the Python package publish parameters and type hints, but not
+default values or docstrings.  Stock Pyro servers publish only the names of methods and attributes.  For a replicated Python object, the nodes
+also publish only these names.`,
 		Example: "  pyro-cluster describe PYRONAME:jokegen\n  pyro-cluster describe PYRO:bank@db1.example.org:7000 -o json",
 		Args:    exactly("OBJECT"),
 		RunE: func(cmd *cobra.Command, args []string) error {

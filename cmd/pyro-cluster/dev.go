@@ -45,10 +45,10 @@ func newDev(g *globals) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "dev",
 		Short: "Run three nodes and a demo object group in this process",
-		Long: `dev runs a cluster of three nodes in one process, each with its own data directory and real raft over TCP, and the object group "jokegen" of
-three replicas.  It prints what to try, and a line that begins with "ready" when calls work through each node.
+		Long: `dev runs a cluster of three nodes in one process.  Each node has its own data directory, and the nodes run real Raft over TCP.  dev also starts
+the object group "jokegen" with three replicas.  It prints some commands to try, and a line that begins with "ready" once calls work through every node.
 
-The nodes' Pyro ports are P, P+100 and P+200, with UDP, raft and HTTP on the three ports after each.`,
+If --port is P, the nodes' Pyro ports are P, P+100 and P+200.  Each node uses the three ports after its Pyro port for UDP, Raft and HTTP.`,
 		Example: "  pyro-cluster dev\n  pyro-cluster dev --port 19090 --data-dir ./data",
 		Args:    exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -59,10 +59,10 @@ The nodes' Pyro ports are P, P+100 and P+200, with UDP, raft and HTTP on the thr
 	}
 	flags := cmd.Flags()
 	flags.IntVar(&d.port, "port", python.DefaultPort, "Pyro `port` of the first node")
-	flags.StringVar(&d.dataDir, "data-dir", "", "`directory` that is kept and used again at the next start (default: a temporary one)")
+	flags.StringVar(&d.dataDir, "data-dir", "", "data `directory`, which is kept and reused at the next start (default: a temporary directory)")
 	flags.Var(&enum{&d.log, []string{"debug", "info", "warn", "error"}}, "log-level", "minimum log level")
 	flags.Var(&enum{&d.format, []string{"text", "json"}}, "log-format", "log format")
-	flags.BoolVar(&d.pprof, "pprof", false, "serve profiles of the program under /debug/pprof on the HTTP ports")
+	flags.BoolVar(&d.pprof, "pprof", false, "serve Go runtime profiles under /debug/pprof on the HTTP ports")
 	flags.BoolVar(&d.pickle, "accept-pickle", false, acceptPickleUsage)
 	return without(cmd, append(securityFlags, "ns", "output")...)
 }

@@ -18,11 +18,11 @@ import (
 func newClusterDrain(g *globals) *cobra.Command {
 	return &cobra.Command{
 		Use:   "drain NODE",
-		Short: "Make a node report that it is not ready, before maintenance",
-		Long: `drain makes a node, given by its host, name or id, report that it is not ready, so that load balancers and broadcast lookups choose other
-nodes.  The node gives up leadership.  It still votes, and serves the clients that stay connected.
+		Short: "Mark a node as not ready, before maintenance",
+		Long: `drain makes a node report that it is not ready, so that load balancers and broadcast lookups choose other nodes.  NODE is a host, a name or an id.
+The node gives up leadership, but it still votes and still serves the clients that stay connected.
 
-This lasts until "pyro-cluster cluster undrain", or until the node restarts.  The last node that is ready cannot be drained.`,
+The node stays drained until you run "pyro-cluster cluster undrain" or it restarts.  The last ready node cannot be drained.`,
 		Example: "  pyro-cluster cluster drain n2",
 		Args:    exactly("NODE"),
 		RunE:    func(cmd *cobra.Command, args []string) error { return g.drain(cmd, "drain", args[0]) },

@@ -77,9 +77,9 @@ func newNSMembers(g *globals) *cobra.Command {
 	return &cobra.Command{
 		Use:   "members GROUP",
 		Short: "List the members of an object group",
-		Long: `members lists the servers of an object group.  ACTIVE shows which of them get calls: all that are alive, or one in an active/standby group
-(ns join --style primary).  REASON says why a member is taken for dead.
-A second table has the calls of the last half minute, for servers of pc.serve and naming.Serve.`,
+		Long: `members lists the servers of an object group.  ACTIVE shows which members get calls: all live members, or just one in an active/standby group
+(ns join --style primary).  REASON says why a member is considered dead.
+For servers that use pc.serve or naming.Serve, a second table shows the calls of the last 30 seconds.`,
 		Example: "  pyro-cluster ns members jokegen",
 		Args:    exactly("GROUP"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -115,11 +115,13 @@ func newNSLeave(g *globals) *cobra.Command {
 	var dead bool
 	cmd := &cobra.Command{
 		Use:   "leave GROUP MEMBER | GROUP --dead",
-		Short: "Remove a server, or all dead ones, from an object group",
-		Long: `leave removes a server from an object group, or with --dead all that fail their health checks.  An empty group is deleted.
-While other members live, --dead keeps the last one that asks for active/standby, since all standbys would get calls without it.
+		Short: "Remove a server, or all dead servers, from an object group",
+		Long: `leave removes a server from an object group.  With --dead, it removes all members that fail their health checks.  A group that becomes empty is deleted.
 
-Dead members that have no id of their own leave by themselves after a time (server --remove-dead), except for the last one of a group.`,
+A group is active/standby only while it has a member that joined with that style.  So as long as other members are alive, --dead keeps the last such member.
+Otherwise all standbys would start to get calls.
+
+Dead members that joined without an id are removed automatically after a while (server --remove-dead), except for the last member of a group.`,
 		Example: "  pyro-cluster ns leave bank db1\n  pyro-cluster ns leave bank --dead",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if dead {
@@ -134,7 +136,7 @@ Dead members that have no id of their own leave by themselves after a time (serv
 			return g.leave(cmd, args[0], args[1])
 		},
 	}
-	cmd.Flags().BoolVar(&dead, "dead", false, "all members that are not alive")
+	cmd.Flags().BoolVar(&dead, "dead", false, "remove all dead members")
 	return cmd
 }
 

@@ -42,11 +42,11 @@ func newNSWatch(g *globals) *cobra.Command {
 	var count int
 	cmd := &cobra.Command{
 		Use:   "watch [NAME]",
-		Short: "Print changes of names and groups as they come",
-		Long: `watch prints each change of names and groups until it is interrupted: revision, time, what happened, name, address, who did it and why; or with -o json one
-object a line.  It fails over to another node without gaps: if changes are missing it exits with an error.
+		Short: "Print changes to names and groups as they happen",
+		Long: `watch prints each change to a name or group until it is interrupted.  Each line shows the revision, the time, what happened, the name, the address, who made the change
+and why.  With -o json, each line is a JSON object.  If its node fails, watch continues on another node.  It never skips changes: if any are missing, it exits with an error.
 
-It does not show locks and elections: see "pyro-cluster ns locks" and "pyro-cluster ns holder".`,
+watch does not show locks and elections: see "pyro-cluster ns locks" and "pyro-cluster ns holder".`,
 		Example: `  pyro-cluster ns watch
   pyro-cluster ns watch bank
   pyro-cluster ns watch --prefix shop. -o json
@@ -59,9 +59,9 @@ It does not show locks and elections: see "pyro-cluster ns locks" and "pyro-clus
 			return g.watch(cmd, opts, count)
 		},
 	}
-	cmd.Flags().StringVar(&opts.Prefix, "prefix", "", "names that begin with this `text`")
-	cmd.Flags().StringVar(&opts.Tag, "tag", "", "names with this `tag`, and members of groups with it")
-	cmd.Flags().Uint64Var(&opts.After, "after", 0, "begin after this revision `number`; 0 begins now")
+	cmd.Flags().StringVar(&opts.Prefix, "prefix", "", "only names that begin with this `text`")
+	cmd.Flags().StringVar(&opts.Tag, "tag", "", "only names with this `tag`, and members of groups with this tag")
+	cmd.Flags().Uint64Var(&opts.After, "after", 0, "start after this revision `number`; 0 means start now")
 	cmd.Flags().IntVar(&count, "count", 0, "exit after this `number` of changes; 0 means never")
 	return cmd
 }
@@ -118,7 +118,7 @@ func newNSHistory(g *globals) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "history [NAME]",
 		Short: "Print what changed, when, by whom and why",
-		Long: `history prints the changes that the name server remembers: the latest 50,000, for 30 days at most.  A reason is there if the change was made with --reason,
+		Long: `history prints past changes.  The name server keeps the latest 50,000 changes, for up to 30 days.  A change has a reason if it was made with --reason
 or by the cluster itself.`,
 		Example: `  pyro-cluster ns history bank
   pyro-cluster ns history --prefix shop. -o json
@@ -146,9 +146,9 @@ or by the cluster itself.`,
 			})
 		},
 	}
-	cmd.Flags().StringVar(&opts.Prefix, "prefix", "", "names that begin with this `text`")
-	cmd.Flags().StringVar(&opts.Tag, "tag", "", "names with this `tag`, and members of groups with it")
-	cmd.Flags().Uint64Var(&opts.After, "after", 0, "changes after this revision `number`")
+	cmd.Flags().StringVar(&opts.Prefix, "prefix", "", "only names that begin with this `text`")
+	cmd.Flags().StringVar(&opts.Tag, "tag", "", "only names with this `tag`, and members of groups with this tag")
+	cmd.Flags().Uint64Var(&opts.After, "after", 0, "only changes after this revision `number`")
 	return cmd
 }
 
@@ -171,7 +171,8 @@ func newNSDiff(g *globals) *cobra.Command {
 	return &cobra.Command{
 		Use:   "diff REVISION [REVISION]",
 		Short: "Print how names differ between two revisions",
-		Long:  `diff prints the names that are not the same at two revisions: - is how a name was at the first one, + how it is at the second one, or now.`,
+		Long: `diff prints the names that differ between two revisions.  Lines with - show a name at the first revision, and lines with + show it at the second.
+The second revision defaults to the current one.`,
 		Example: `  pyro-cluster ns diff 1042
   pyro-cluster ns diff 1042 1100 -o json`,
 		Args: func(_ *cobra.Command, args []string) error {

@@ -16,10 +16,10 @@ func newKeeper(g *globals) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "keeper DIR",
 		Short: "Serve the reply cache of crashed object servers",
-		Long: `keeper serves the reply cache that the object servers of its machine keep in DIR (AnswerOptions in Go). When such a
-server crashes or hangs, its clients ask the keeper which calls ran, and get their replies. Other servers with the
-same DIR do that too, so only a server that is alone on its machine needs a keeper. Put its address in
-AnswerOptions.Keeper.`,
+		Long: `keeper serves the reply cache that the object servers on this machine store in DIR (AnswerOptions in Go). When one of
+these servers crashes or hangs, its clients ask the keeper which of their calls ran, and get the replies. Other servers
+that use the same DIR answer these requests too, so you only need a keeper for a server that is alone on its machine.
+Put the keeper's address in AnswerOptions.Keeper.`,
 		Example: `  pyro-cluster keeper /dev/shm/bank --host 10.0.0.5 --port 7070`,
 		Args:    exactly("DIR"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -44,6 +44,6 @@ AnswerOptions.Keeper.`,
 		},
 	}
 	cmd.Flags().StringVar(&host, "host", "localhost", "`host` to bind")
-	cmd.Flags().IntVar(&port, "port", 7070, "TCP port; 0 picks one")
+	cmd.Flags().IntVar(&port, "port", 7070, "TCP port; 0 picks a free port")
 	return without(cmd, "ns", "output", "timeout")
 }

@@ -23,7 +23,7 @@ func newNSLease(g *globals) *cobra.Command {
 	return &cobra.Command{
 		Use:     "lease LEASE",
 		Short:   "Print the remaining TTL of a lease",
-		Long:    `lease prints the time that a lease has left, as the leader counts it.  "pyro-cluster ns locks" shows the leases of locks.`,
+		Long:    `lease prints the time until a lease expires, according to the leader.  "pyro-cluster ns locks" shows the lease of each lock.`,
 		Example: "  pyro-cluster ns lease 7GQ4ZJ2MXK5WBN3RTD6YHCVAEF",
 		Args:    exactly("LEASE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -43,7 +43,7 @@ func newNSLease(g *globals) *cobra.Command {
 }
 
 func addLeaseFlag(cmd *cobra.Command, ttl *time.Duration) {
-	cmd.Flags().DurationVar(ttl, "lease", 0, "keep running and renew a lease; how long the entry outlives a crash")
+	cmd.Flags().DurationVar(ttl, "lease", 0, "keep running and renew a lease with this TTL, which is how long the entry remains after a crash")
 }
 
 // withLease calls register within --timeout, and then registered.  With a ttl it keeps the lease alive

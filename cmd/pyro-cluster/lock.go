@@ -30,12 +30,12 @@ func newLock(g *globals) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "lock NAME -- COMMAND [ARG...]",
 		Short: "Run a command while holding a distributed lock",
-		Long: `lock waits until it holds the lock NAME, runs COMMAND, and gives the lock back when the command has ended.  Its exit code is that of the command.
-A signal that ends the wait gives the exit code that it gives a command: 130 for Ctrl-C.
+		Long: `lock acquires the lock NAME, runs COMMAND, and releases the lock when the command exits.  It exits with the command's exit code.
+If a signal interrupts the wait for the lock, the exit code is the usual one for that signal, such as 130 for Ctrl-C.
 
-The command gets the signals that lock gets.  If the lock is lost, because no node can be reached for --ttl, the command and the processes that it started
-are stopped: by SIGTERM, and by SIGKILL before anybody else gets the lock.  Processes that the command leaves behind are stopped before the lock is released.
-The variable ` + fenceVariable + ` has the fencing token, a number that grows with each holder of the lock (docs/locks.md).`,
+Signals are forwarded to the command.  If no node can be reached for --ttl, the lock is lost.  The command and the processes that it started then get
+SIGTERM, followed by SIGKILL before anyone else can acquire the lock.  Processes that the command leaves behind are stopped before the lock is released.
+The environment variable ` + fenceVariable + ` holds the fencing token, a number that increases with each new holder of the lock (docs/locks.md).`,
 		Example: `  pyro-cluster lock nightly-report -- ./report.sh
   pyro-cluster lock nightly-report --wait 0s --ttl 10s -- ./report.sh`,
 		Args: lockArgs,
@@ -61,7 +61,7 @@ The variable ` + fenceVariable + ` has the fencing token, a number that grows wi
 		},
 	}
 	addLockFlags(cmd, &opts)
-	cmd.Flags().DurationVar(&wait, "wait", 0, "how long to wait for the lock; 0s means not at all (default: without end)")
+	cmd.Flags().DurationVar(&wait, "wait", 0, "how long to wait for the lock; 0s means do not wait (default: forever)")
 	return without(cmd, "output")
 }
 
@@ -69,12 +69,12 @@ func newElect(g *globals) *cobra.Command {
 	var opts naming.LockOptions
 	cmd := &cobra.Command{
 		Use:   "elect NAME -- COMMAND [ARG...]",
-		Short: "Run a command on the elected one of several machines (active/standby)",
-		Long: `elect runs COMMAND while this machine is elected.  Start it on several machines: one of them runs the command, the others stand by.  When that one
-dies or loses touch, the next one starts its command.
+		Short: "Run a command on one of several machines, chosen by election (active/standby)",
+		Long: `elect runs COMMAND while this machine is the elected leader.  Start it on several machines: one runs the command, and the others stand by.  If the
+leader dies or loses its connection to the cluster, another machine is elected and starts its command.
 
-It is like "pyro-cluster lock", but stands for election again when it was voted out.  "pyro-cluster ns holder NAME" prints who is elected.  It ends
-when the command ends by itself, with the same exit code, or when a signal ends it.`,
+elect works like "pyro-cluster lock", except that it rejoins the election after it loses leadership.  It exits when it is stopped by a signal, or when
+the command exits on its own, in which case it returns the command's exit code.  "pyro-cluster ns holder NAME" prints the current leader.`,
 		Example: "  pyro-cluster elect scheduler --value $(hostname):8000 -- ./scheduler --port 8000",
 		Args:    lockArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -111,8 +111,8 @@ when the command ends by itself, with the same exit code, or when a signal ends 
 }
 
 func addLockFlags(cmd *cobra.Command, opts *naming.LockOptions) {
-	cmd.Flags().DurationVar(&opts.TTL, "ttl", naming.DefaultTTL, "how long others wait after this machine has died")
-	cmd.Flags().StringVar(&opts.Value, "value", "", "`text` that others see of the holder (default: the name of this machine)")
+	cmd.Flags().DurationVar(&opts.TTL, "ttl", naming.DefaultTTL, "TTL of the lease: how long other machines wait to take over if this machine dies")
+	cmd.Flags().StringVar(&opts.Value, "value", "", "`text` that identifies the holder to others (default: this machine's host name)")
 }
 
 // lockArgs wants the name of a lock and, after --, a command that exists.
@@ -242,7 +242,7 @@ func newNSLocks(g *globals) *cobra.Command {
 	var prefix string
 	cmd := &cobra.Command{
 		Use:     "locks",
-		Short:   "List the held locks and elections",
+		Short:   "List the locks and elections that currently have a holder",
 		Example: "  pyro-cluster ns locks --prefix nightly-",
 		Args:    exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -264,14 +264,14 @@ func newNSLocks(g *globals) *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().StringVar(&prefix, "prefix", "", "locks whose names begin with this `text`")
+	cmd.Flags().StringVar(&prefix, "prefix", "", "only locks whose names begin with this `text`")
 	return cmd
 }
 
 func newNSHolder(g *globals) *cobra.Command {
 	return &cobra.Command{
 		Use:     "holder NAME",
-		Short:   "Print who holds a lock, or is elected",
+		Short:   "Print the holder of a lock or the winner of an election",
 		Example: "  pyro-cluster ns holder scheduler",
 		Args:    exactly("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {

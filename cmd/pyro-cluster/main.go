@@ -63,12 +63,12 @@ func (g *globals) newRoot() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "pyro-cluster",
 		Short: "Highly available Pyro: a replicated name server, object groups, and calls that survive failures",
-		Long: `pyro-cluster runs the nodes of a replicated name server that Pyro5 programs use unchanged, and operates them.
+		Long: `pyro-cluster runs and manages a replicated name server that Pyro5 programs can use without changes.
 
-See it work with "pyro-cluster dev".
+To try it out, run "pyro-cluster dev".
 
-Exit codes: 0 done; 1 the operation failed; 2 wrong usage; 3 nothing reachable, or no quorum;
-4 no such name, group or node; 5 refused; 6 damaged data; 7 another process runs this node.`,
+Exit codes: 0 success; 1 the operation failed; 2 usage error; 3 nothing is reachable, or there is no quorum;
+4 no such name, group or node; 5 refused; 6 damaged data; 7 another process is running this node.`,
 		SilenceErrors: true,
 		SilenceUsage:  true,
 		Args:          subcommandArgs,
@@ -84,8 +84,8 @@ Exit codes: 0 done; 1 the operation failed; 2 wrong usage; 3 nothing reachable, 
 	flags.StringSliceVar(&g.nodes, "ns", []string{"localhost:9090"}, "nodes to connect to, as `host:port,...`; any one is enough")
 	flags.DurationVar(&g.timeout, "timeout", 10*time.Second, "timeout for the whole operation, retries included")
 	g.secure.add(flags)
-	flags.StringVar(&g.contextName, "context", "", "`name` of the context with the connection settings (default: the current one)")
-	flags.Var(urlFlag{&g.otlp}, "otlp", "send spans of the calls to the OpenTelemetry collector with this `address`, such as localhost:4318, or URL")
+	flags.StringVar(&g.contextName, "context", "", "`name` of the context to take the connection settings from (default: the current context)")
+	flags.Var(urlFlag{&g.otlp}, "otlp", "export traces of calls to the OpenTelemetry collector at this `address` (such as localhost:4318) or URL")
 	flags.VarP(&enum{&g.output, []string{"table", "json"}}, "output", "o", "output format")
 	h := help{sections: g.addCommands(root), width: g.env.helpColumns()}
 	root.SetHelpCommand(newHelp(root))
@@ -101,7 +101,7 @@ Exit codes: 0 done; 1 the operation failed; 2 wrong usage; 3 nothing reachable, 
 func newHelp(root *cobra.Command) *cobra.Command {
 	return &cobra.Command{
 		Use:     "help [COMMAND]",
-		Short:   "Explain a command",
+		Short:   "Show the help for a command",
 		Example: "  pyro-cluster help ns register",
 		RunE: func(_ *cobra.Command, args []string) error {
 			cmd, rest, err := root.Find(args)

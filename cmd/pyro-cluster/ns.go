@@ -26,11 +26,11 @@ import (
 
 func newNS(g *globals) *cobra.Command {
 	transfer := g.exportsProgram()
-	cmd := newGroup("ns", "Names and object groups",
-		"ns reads and changes what is registered: names of objects, and object groups, which are several servers behind one name.",
+	cmd := newGroup("ns", "Manage names and object groups",
+		"ns reads and changes the name server's entries: object names and object groups.  An object group is several servers behind one name.",
 		newNSList(g), newNSLookup(g), newNSRegister(g), newNSRemove(g), newNSSetMetadata(g), newNSYPLookup(g), newNSPing(g),
 		newNSMembers(g), newNSJoin(g), newNSLeave(g), newNSDrain(g), newNSResume(g), transfer.Export(), transfer.Import(), newNSWatch(g), newNSHistory(g), newNSDiff(g), newNSLocks(g), newNSHolder(g), newNSLease(g))
-	cmd.PersistentFlags().StringVar(&g.reason, "reason", "", "`text` that the history records with the changes of this command")
+	cmd.PersistentFlags().StringVar(&g.reason, "reason", "", "`text` to record in the history as the reason for this command's changes")
 	for _, sub := range cmd.Commands() {
 		g.applyReason(sub)
 	}
@@ -67,8 +67,8 @@ func newNSList(g *globals) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "list",
 		Short: "List names",
-		Long: `list prints names in their order, as they were at one moment.  A long list is printed while it comes, and --timeout applies to each part.  If it
-breaks off, the exit code is not 0.`,
+		Long: `list prints a consistent snapshot of the names, in sorted order.  A long list is fetched and printed in pages, and --timeout applies to each page.  If the
+list is cut short, the exit code is not 0.`,
 		Example: `  pyro-cluster ns list
   pyro-cluster ns list --prefix shop.
   pyro-cluster ns list --revision 1042
@@ -81,7 +81,7 @@ breaks off, the exit code is not 0.`,
 			return g.list(cmd, q)
 		},
 	}
-	cmd.Flags().Uint64Var(&revision, "revision", 0, "names as they were at this `number`, see \"ns history\"")
+	cmd.Flags().Uint64Var(&revision, "revision", 0, "list the names as they were at this revision `number` (see \"ns history\")")
 	addPatternFlags(cmd, &q)
 	addTagFlags(cmd, &q)
 	return cmd
@@ -102,13 +102,13 @@ func newNSYPLookup(g *globals) *cobra.Command {
 }
 
 func addPatternFlags(cmd *cobra.Command, q *naming.Query) {
-	cmd.Flags().StringVar(&q.Prefix, "prefix", "", "names that begin with this `text`")
-	cmd.Flags().StringVar(&q.Regex, "regex", "", "names that match this regular `expression` from their beginning")
+	cmd.Flags().StringVar(&q.Prefix, "prefix", "", "only names that begin with this `text`")
+	cmd.Flags().StringVar(&q.Regex, "regex", "", "only names that match this regular `expression`, which is anchored at the start of the name")
 }
 
 func addTagFlags(cmd *cobra.Command, q *naming.Query) {
-	cmd.Flags().StringSliceVar(&q.All, "all", nil, "names that have all these `tags`")
-	cmd.Flags().StringSliceVar(&q.Any, "any", nil, "names that have any of these `tags`")
+	cmd.Flags().StringSliceVar(&q.All, "all", nil, "only names that have all of these `tags`")
+	cmd.Flags().StringSliceVar(&q.Any, "any", nil, "only names that have any of these `tags`")
 }
 
 // list prints the names that q selects, sorted.
@@ -128,7 +128,7 @@ func newNSLookup(g *globals) *cobra.Command {
 	consistency := "linearizable"
 	cmd := &cobra.Command{
 		Use:   "lookup NAME",
-		Short: "Print the URI of a name; of a group, that of one live member",
+		Short: "Print the URI of a name, or of one live member if the name is a group",
 		Example: `  pyro-cluster ns lookup bank
   pyro-cluster ns lookup bank -o json`,
 		Args: exactly("NAME"),
@@ -153,7 +153,7 @@ func newNSLookup(g *globals) *cobra.Command {
 	return cmd
 }
 
-const consistencyUsage = "consistency `level`, which says how new the answer must be: linearizable, lease, age=500ms or revision=NUMBER"
+const consistencyUsage = "read consistency `level`, which sets how fresh the answer must be: linearizable, lease, age=500ms or revision=NUMBER"
 
 func parseConsistency(s string) (naming.Consistency, error) {
 	c, err := naming.ParseConsistency(s)
@@ -170,13 +170,13 @@ func newNSRegister(g *globals) *cobra.Command {
 	var ttl time.Duration
 	cmd := &cobra.Command{
 		Use:   "register NAME URI | --from FILE",
-		Short: "Register a name, or many",
-		Long: `register gives an object a name.  A name that exists is left alone, as by pyro5-nsc, unless --force is given.
+		Short: "Register one or more names",
+		Long: `register gives an object a name.  Like pyro5-nsc, it does not replace an existing name, unless you pass --force.
 
-With --from it registers the names in a file, or in standard input (-): lines of NAME URI [TAG...].  Each is reported as soon as it is registered, so
-that another program can feed it; --timeout applies to each name.  Lines that are refused do not stop it, a missing answer does.
+With --from, it reads the names from a file or from standard input (-), one NAME URI [TAG...] per line.  It reports each name as soon as the name is registered, so
+another program can feed it through a pipe.  --timeout applies to each name.  The command continues after a rejected line, but stops if the name server does not answer.
 
-With --lease it runs until it is stopped, and the name is removed then.  If it is killed, the name is removed when the lease expires.`,
+With --lease, the command runs until you stop it, and then removes the name.  If the command is killed, the name is removed when the lease expires.`,
 		Example: `  pyro-cluster ns register bank PYRO:bank@db1.example.org:7000
   pyro-cluster ns register bank PYRO:bank@db2.example.org:7000 --force --tag branch:1
   pyro-cluster ns register bank PYRO:bank@db1.example.org:7000 --lease 10s &
@@ -199,9 +199,9 @@ With --lease it runs until it is stopped, and the name is removed then.  If it i
 		},
 	}
 	addLeaseFlag(cmd, &ttl)
-	cmd.Flags().StringSliceVar(&tags, "tag", nil, "`tags` of the name")
+	cmd.Flags().StringSliceVar(&tags, "tag", nil, "`tags` to attach to the name")
 	cmd.Flags().BoolVar(&force, "force", false, "replace the name if it exists")
-	cmd.Flags().StringVar(&from, "from", "", "register the names in the lines of a `file`; - is standard input")
+	cmd.Flags().StringVar(&from, "from", "", "register the names listed in this `file`, one per line; - means standard input")
 	return cmd
 }
 
@@ -263,7 +263,7 @@ func newNSRemove(g *globals) *cobra.Command {
 		},
 	}
 	addPatternFlags(cmd, &q)
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask before removing several names")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation before removing several names")
 	return cmd
 }
 
@@ -387,7 +387,7 @@ func mayRemoveUnseen(ctx context.Context, c *naming.Client, q naming.Query) (boo
 func newNSSetMetadata(g *globals) *cobra.Command {
 	return &cobra.Command{
 		Use:   "set-metadata NAME [TAG...]",
-		Short: "Replace the tags of a name; without tags, clear them",
+		Short: "Replace the tags of a name, or clear them if none are given",
 		Example: `  pyro-cluster ns set-metadata bank branch:1 open
   pyro-cluster ns set-metadata bank`,
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -417,7 +417,7 @@ func newNSPing(g *globals) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "ping",
 		Short: "Exit with 0 if the name server works",
-		Long:  "ping does a linearizable read, which needs a leader and a quorum.  With --wait it tries until that works.",
+		Long:  "ping does a linearizable read, which needs a leader and a quorum.  With --wait, it retries until the read succeeds.",
 		Example: `  pyro-cluster ns ping
   pyro-cluster ns ping --wait 30s --ns n1:9090,n2:9090,n3:9090`,
 		Args: exactly(),
@@ -428,7 +428,7 @@ func newNSPing(g *globals) *cobra.Command {
 			return g.print(cmd.OutOrStdout(), map[string]bool{"ok": true}, func(w io.Writer) { fmt.Fprintln(w, "ok") })
 		},
 	}
-	cmd.Flags().DurationVar(&wait, "wait", 0, "how long to try; 0 means once, within --timeout")
+	cmd.Flags().DurationVar(&wait, "wait", 0, "how long to keep trying; 0 means a single attempt, limited by --timeout")
 	return cmd
 }
 
@@ -461,14 +461,14 @@ func newNSJoin(g *globals) *cobra.Command {
 	style := "all"
 	cmd := &cobra.Command{
 		Use:   "join GROUP URI",
-		Short: "Add a server to an object group; the first one makes the group",
-		Long: `join makes a server a member of an object group.
+		Short: "Add a server to an object group, creating the group if necessary",
+		Long: `join adds a server to an object group.
 
-With --lease it runs until it is stopped, and the member leaves then.  If it is killed, or its machine dies, the member leaves when the lease expires:
-run it beside a server that cannot renew a lease itself.
+With --lease, the command runs until you stop it, and then removes the member.  If the command is killed or its machine dies, the member is removed when the
+lease expires.  Use this next to a server that cannot renew a lease itself.
 
-A server whose contracts differ from the group's is refused (docs/failover.md).  The server is asked for that if it runs
-already, and counts only if it says something about its methods.`,
+A server is refused if its contracts differ from the group's (docs/failover.md).  This is checked only if the server is
+already running and declares contracts for its methods.`,
 		Example: `  pyro-cluster ns join bank PYRO:bank@db1.example.org:7000 --member db1
   pyro-cluster ns join bank PYRO:bank@db2.example.org:7000 --member db2 --zone east
   pyro-cluster ns join bank PYRO:bank@db3.example.org:7000 --lease 10s &`,
@@ -492,11 +492,11 @@ already, and counts only if it says something about its methods.`,
 		},
 	}
 	addLeaseFlag(cmd, &ttl)
-	cmd.Flags().StringVar(&opts.Member, "member", "", "`id` of the member; a second join with it replaces the first (default: the URI)")
+	cmd.Flags().StringVar(&opts.Member, "member", "", "`id` of the member; joining again with the same id replaces the member (default: the URI)")
 	cmd.Flags().StringVar(&opts.Zone, "zone", "", "`zone` in which the server runs")
 	cmd.Flags().IntVar(&opts.Weight, "weight", 1, "the member's share of the calls, relative to the other members")
-	cmd.Flags().BoolVar(&opts.NewContract, "new-contract", false, "replace the group's contracts by those of this server")
-	cmd.Flags().Var(&enum{&style, []string{"all", "primary"}}, "style", "who serves: all members, or one (active/standby) (docs/stock-replicas.md)")
+	cmd.Flags().BoolVar(&opts.NewContract, "new-contract", false, "replace the group's contracts with this server's contracts")
+	cmd.Flags().Var(&enum{&style, []string{"all", "primary"}}, "style", "which members get calls: all of them, or only the primary (active/standby); see docs/stock-replicas.md")
 	return cmd
 }
 

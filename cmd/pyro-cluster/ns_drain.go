@@ -16,8 +16,8 @@ func newNSDrain(g *globals) *cobra.Command {
 	return &cobra.Command{
 		Use:   "drain GROUP MEMBER",
 		Short: "Take a member of an object group out of service",
-		Long: `drain takes a member, given by its id, URI or host:port, out of service until "ns resume".  Its server keeps running and finishes its calls.  It gets new ones only if
-all members in service are dead.  That outlasts a restart with the same id.  The last ready member is refused.`,
+		Long: `drain takes a member out of service until you run "ns resume".  MEMBER is an id, a URI or host:port.  The server keeps running and finishes its current calls.  It gets
+new calls only if all members in service are dead.  The member stays drained if it restarts with the same id.  The last ready member cannot be drained.`,
 		Example: "  pyro-cluster ns drain bank PYRO:bank@10.0.0.7:7000",
 		Args:    exactly("GROUP", "MEMBER"),
 		RunE:    g.setDrained(true, "is out of service"),

@@ -42,11 +42,11 @@ type security struct {
 var securityFlags = []string{"tls-ca", "tls-cert", "tls-key", "tls-common-name", "secret-file"}
 
 func (s *security) add(flags *pflag.FlagSet) {
-	flags.StringVar(&s.ca, "tls-ca", "", "connect by TLS to servers whose certificate is signed by a CA in this PEM `file` or directory; "+`"system"`+" means the operating system's CAs")
-	flags.StringVar(&s.cert, "tls-cert", "", "PEM `file` with this program's TLS certificate")
-	flags.StringVar(&s.key, "tls-key", "", "PEM `file` with the key of --tls-cert")
-	flags.BoolVar(&s.commonName, "tls-common-name", false, "accept servers whose certificate has the host as common name alone, as Python does")
-	flags.StringVar(&s.secretFile, "secret-file", "", "`file` with a secret on each line: a client sends the first, and a node accepts any of them")
+	flags.StringVar(&s.ca, "tls-ca", "", "connect over TLS, and trust servers whose certificate is signed by a CA in this PEM `file` or directory; "+`"system"`+" means the operating system's CAs")
+	flags.StringVar(&s.cert, "tls-cert", "", "PEM `file` with the TLS certificate that this process presents")
+	flags.StringVar(&s.key, "tls-key", "", "PEM `file` with the private key for --tls-cert")
+	flags.BoolVar(&s.commonName, "tls-common-name", false, "also accept a server certificate that names the host only in its common name, as Python does")
+	flags.StringVar(&s.secretFile, "secret-file", "", "`file` with one secret per line; a client sends the first secret, and a node accepts any of them")
 }
 
 // withoutContext returns the credentials that flags and variables have given.  A context sets a flag

@@ -28,7 +28,7 @@ const (
 	tlsOptional = "optional"
 )
 
-const acceptPickleUsage = "accept plain data in pickles from programs with Pyro4; nothing in them is run"
+const acceptPickleUsage = "accept pickles from Pyro4 programs if they contain plain data; code in a pickle is never run"
 
 // serverFlags are the flags of a node.
 type serverFlags struct {
@@ -63,22 +63,23 @@ func newServer(g *globals) *cobra.Command {
 		Long: `server runs one node of the cluster. On SIGTERM or SIGINT it shuts down gracefully: it drains its calls, transfers
 leadership and exits with 0.
 
---expect nodes that find each other through --join bootstrap a new cluster, if their data directories are empty.
-Later starts need neither flag. A node with an empty directory and only --join joins the cluster that it finds.
+To bootstrap a new cluster, start the nodes with empty data directories, their number in --expect and their addresses
+in --join. Later starts do not need either flag. To add a node to an existing cluster, start it with an empty data
+directory and with --join but without --expect.
 
-With --tls-cert and --tls-key clients connect by TLS. With --tls-client-ca they also need a certificate from that CA
-(mTLS). With --tls-ca the node uses TLS for its own connections to group members and to the callbacks of
-subscribers. Changed files are reloaded. See docs/security.md.
+With --tls-cert and --tls-key, clients connect over TLS. With --tls-client-ca, they also need a certificate from that
+CA (mTLS). With --tls-ca, the node uses TLS for its own connections to group members and to subscribers' callbacks.
+The node reloads these files when they change. See docs/security.md.
 
-Nodes accept a peer only if its certificate (--node-cert) has the URI of --node-uri as subjectAltName. --node-tls
-optional and --tls optional are for migrating a running cluster from plain TCP to TLS, or back.
+A node accepts a peer only if the peer's certificate (--node-cert) has the URI from --node-uri as a subjectAltName.
+To migrate a running cluster from plain TCP to TLS, or back, set --node-tls and --tls to optional.
 
-The node prints "URI = ..." when it accepts clients, and "ready" when it has caught up with a leader. It logs to
-standard error.`,
-		Example: `  # a cluster of one
+The node prints "URI = ..." when it starts to accept clients, and "ready" when it has caught up with a leader. It logs
+to standard error.`,
+		Example: `  # a single-node cluster
   pyro-cluster server --data-dir /var/lib/pyro-cluster --expect 1
 
-  # one of three; the same command with another --host on the other two
+  # one of three nodes; run the same command on the other two, each with its own --host
   pyro-cluster server --data-dir /var/lib/pyro-cluster --host n1.example.org --expect 3 \
       --join n1.example.org:9092,n2.example.org:9092,n3.example.org:9092 \
       --node-cert n1.pem --node-key n1.key --node-ca ca.pem`,
@@ -105,57 +106,57 @@ standard error.`,
 
 func (f *serverFlags) add(cmd *cobra.Command) {
 	flags := cmd.Flags()
-	flags.String("config", "", "YAML `file` with settings: names of these flags as keys.  Flags and variables take precedence.  Without --data-dir it is "+nodeFile+", if that exists")
-	flags.StringVar(&f.node.DataDir, "data-dir", "", "`directory` of the node's log and snapshots (required)")
+	flags.String("config", "", "YAML `file` with settings, whose keys are the names of these flags.  Flags and environment variables take precedence.  Without --data-dir, the default is "+nodeFile+", if that file exists")
+	flags.StringVar(&f.node.DataDir, "data-dir", "", "`directory` for the node's log and snapshots (required)")
 	flags.StringVar(&f.node.Name, "name", "", "unique `name` of the node, in addition to its generated id")
 	flags.StringVar(&f.node.Host, "host", "localhost", "`host` to bind and to advertise")
-	flags.IntVar(&f.node.Port, "port", python.DefaultPort, "TCP port for Pyro clients; 0 picks one.  The other ports follow it unless they are given")
-	flags.IntVar(&f.node.BroadcastPort, "udp-port", 9091, "UDP port for broadcast lookups, --port + 1; 0 turns them off, as does a loopback --host unless this flag is given")
-	flags.IntVar(&f.node.RaftPort, "raft-port", 9092, "TCP port for the other nodes, --port + 2; 0 picks one")
-	flags.IntVar(&f.httpPort, "http-port", 9093, "TCP port for health checks, metrics, the web UI and the gateway, --port + 3; 0 turns it off")
-	flags.BoolVar(&f.pprof, "pprof", false, "serve profiles of the program under /debug/pprof on --http-port")
+	flags.IntVar(&f.node.Port, "port", python.DefaultPort, "TCP port for Pyro clients; 0 picks a free port.  The defaults of the other ports are relative to this port")
+	flags.IntVar(&f.node.BroadcastPort, "udp-port", 9091, "UDP port for broadcast lookups, by default --port + 1; 0 disables them.  With a loopback --host, they are disabled unless you set this flag")
+	flags.IntVar(&f.node.RaftPort, "raft-port", 9092, "TCP port for traffic between nodes, by default --port + 2; 0 picks a free port")
+	flags.IntVar(&f.httpPort, "http-port", 9093, "TCP port for health checks, metrics, the web UI and the gateway, by default --port + 3; 0 disables HTTP")
+	flags.BoolVar(&f.pprof, "pprof", false, "serve Go runtime profiles under /debug/pprof on --http-port")
 	flags.IntVar(&f.node.Expect, "expect", 0, "`number` of nodes that bootstrap a new cluster")
-	flags.StringSliceVar(&f.node.Join, "join", nil, "nodes to contact, as `host:raftport,...`; may include this one")
-	flags.StringVar(&f.node.PeerService, "peer-service", "", "fixed `host:raftport` that leads to any node, such as a Kubernetes Service; members meet there while DNS has their old addresses")
-	flags.StringVar(&f.node.Advertise, "advertise", "", "`host[:port]` under which clients reach this node, if not --host")
-	flags.StringVar(&f.node.RaftAdvertise, "raft-advertise", "", "`host[:port]` under which the other nodes reach this one, if not that of --advertise")
-	flags.DurationVar(&f.node.RemoveDeadMembers, "remove-dead", server.DefaultRemoveDeadMembers, "how long a group member without an id of its own may be dead before it is removed; 0 keeps it.  The leader's value applies, so give all nodes the same")
-	flags.BoolVar(&f.node.HoldFormat, "hold-format", false, "keep the log format after an upgrade, so that the nodes can go back to the previous release")
-	flags.DurationVar(&f.node.QuorumWait, "quorum-wait", 0, "how long a shutdown may wait until the other nodes have a quorum without this one")
-	flags.DurationVar(&f.node.PrimaryTimeout, "primary-timeout", conductor.DefaultPrimaryTimeout, "how long the primary of a replicated Python object may answer nothing, as while a call holds the GIL, before it is replaced.  The leader's value applies")
-	flags.StringVar(&f.aclFile, "acl-file", "", "`file` with ACL rules that replace the cluster's each time the node starts; give all nodes the same")
-	flags.StringVar(&f.node.AuditLog, "audit-log", "", "`file` for the audit log: who changed what and who was refused, as hash-chained JSON lines (see pyro-cluster audit)")
-	flags.StringVar(&f.backup.Dir, "backup-dir", "", "`directory` for scheduled backups; nodes may share one")
+	flags.StringSliceVar(&f.node.Join, "join", nil, "nodes to contact, as `host:raftport,...`; the list may include this node")
+	flags.StringVar(&f.node.PeerService, "peer-service", "", "fixed `host:raftport` that routes to any node, such as a Kubernetes Service; nodes use it to find each other while DNS still returns their old addresses")
+	flags.StringVar(&f.node.Advertise, "advertise", "", "`host[:port]` at which clients reach this node, if it differs from --host")
+	flags.StringVar(&f.node.RaftAdvertise, "raft-advertise", "", "`host[:port]` at which the other nodes reach this node, if the host differs from --advertise")
+	flags.DurationVar(&f.node.RemoveDeadMembers, "remove-dead", server.DefaultRemoveDeadMembers, "remove a group member that joined without an id after it has been dead for this long; 0 means never.  The leader's value applies, so use the same value on all nodes")
+	flags.BoolVar(&f.node.HoldFormat, "hold-format", false, "keep the old log format after an upgrade, so that you can roll back to the previous release")
+	flags.DurationVar(&f.node.QuorumWait, "quorum-wait", 0, "at shutdown, wait up to this long for the other nodes to have a quorum without this node")
+	flags.DurationVar(&f.node.PrimaryTimeout, "primary-timeout", conductor.DefaultPrimaryTimeout, "replace the primary of a replicated Python object after it has been unresponsive for this long, for example because a call holds the GIL.  The leader's value applies")
+	flags.StringVar(&f.aclFile, "acl-file", "", "`file` with ACL rules, which replace the cluster's ACL each time the node starts; use the same rules on all nodes")
+	flags.StringVar(&f.node.AuditLog, "audit-log", "", "`file` for the audit log, which records who changed what and who was refused, as hash-chained JSON lines (see pyro-cluster audit)")
+	flags.StringVar(&f.backup.Dir, "backup-dir", "", "`directory` for scheduled backups; several nodes may share it")
 	flags.DurationVar(&f.backup.Interval, "backup-every", server.DefaultBackupInterval, "`interval` between backups")
-	flags.IntVar(&f.backup.Keep, "backup-keep", server.DefaultBackupKeep, "`number` of backups to keep in --backup-dir; fewer if the disk has no room for the next")
-	flags.BoolVar(&f.backup.NoEvents, "backup-no-events", false, "omit the events of durable topics from backups, which still have the state of replicated objects")
-	flags.DurationVar(&f.node.ReplaceDeadNodes, "replace-dead", server.DefaultReplaceDeadNodes, "how long a node may be dead before the leader removes it, which needs a live node that has taken its place; 0 keeps it")
+	flags.IntVar(&f.backup.Keep, "backup-keep", server.DefaultBackupKeep, "`number` of backups to keep in --backup-dir; fewer are kept if the disk has no room for the next backup")
+	flags.BoolVar(&f.backup.NoEvents, "backup-no-events", false, "omit the events of durable topics from backups; the state of replicated objects is still included")
+	flags.DurationVar(&f.node.ReplaceDeadNodes, "replace-dead", server.DefaultReplaceDeadNodes, "the leader removes a node that has been dead for this long, provided that a live node has taken its place; 0 means never")
 	flags.BoolVar(&f.node.ReplaceDeadNodesDryRun, "replace-dead-dry-run", false, "only log which dead node would be removed")
-	flags.DurationVar(&f.node.Autoclean, "autoclean", 0, "how often to check for names whose server has been unreachable for 20s, and remove them (Pyro5's NS_AUTOCLEAN); 0 never does")
-	flags.Var(&enum{&f.profile, []string{"lan", "default", "wan"}}, "profile", "Raft timeouts: for one network, in between, or for distant sites")
-	flags.Var(&enum{&f.logStore, []string{string(cluster.LogStoreBoltDB), string(cluster.LogStoreWAL)}}, "log-store", "where the Raft log is stored: boltdb is raft-boltdb, wal a faster write-ahead log.  Changing it migrates the log (default: what --data-dir has, and boltdb for a new one)")
-	flags.StringVar(&f.consistency, "consistency", "linearizable", consistencyUsage+".  It applies to clients that choose none")
-	flags.StringArrayVar(&f.node.Route, "route", nil, "send stock clients that look up names with this `prefix` to this node, which forwards their calls to a live member; '' means all names.  Repeatable")
-	flags.BoolVar(&f.node.NoRouter, "no-router", false, "do not forward calls; by default clients can call every registered name at this node")
-	flags.IntVar(&f.node.MaxCrashes, "max-crashes", 0, "give a call through the router or the gateway up after this `number` of members have died while they had it (default: no limit)")
+	flags.DurationVar(&f.node.Autoclean, "autoclean", 0, "how often to check for and remove names whose server has been unreachable for 20s (Pyro5's NS_AUTOCLEAN); 0 means never")
+	flags.Var(&enum{&f.profile, []string{"lan", "default", "wan"}}, "profile", "Raft timeouts: lan for a local network, wan for distant sites, default for anything in between")
+	flags.Var(&enum{&f.logStore, []string{string(cluster.LogStoreBoltDB), string(cluster.LogStoreWAL)}}, "log-store", "storage engine for the Raft log: boltdb is raft-boltdb, and wal is a faster write-ahead log.  Changing the engine migrates the log (default: the engine that --data-dir already uses, or boltdb for a new directory)")
+	flags.StringVar(&f.consistency, "consistency", "linearizable", consistencyUsage+".  Applies to clients that do not choose a level")
+	flags.StringArrayVar(&f.node.Route, "route", nil, "when a stock client looks up a name with this `prefix`, direct it to this node, which forwards its calls to a live member; '' means all names.  Repeatable")
+	flags.BoolVar(&f.node.NoRouter, "no-router", false, "do not forward calls; by default clients can call any registered name through this node")
+	flags.IntVar(&f.node.MaxCrashes, "max-crashes", 0, "stop retrying a call through the router or the gateway after this `number` of servers have crashed while running it (default: no limit)")
 	f.gateway.Add(flags)
 	flags.BoolVar(&f.noGateway, "no-gateway", false, "disable the HTTP gateway; by default objects whose names match --gateway-expose can be called on --http-port")
-	flags.BoolVar(&f.node.Insecure, "insecure", false, "allow plain TCP between nodes of different machines")
-	flags.IntVar(&f.node.Limits.MaxConnections, "max-connections", server.DefaultMaxConnections, "maximum `number` of client connections, plus an eighth for clients that have few")
-	flags.IntVar(&f.node.Limits.MaxConnectionsPerClient, "max-connections-per-client", 0, "maximum `number` of connections of one client; 0 means no limit.  A client is an authenticated name, or else a host")
-	flags.IntVar(&f.node.Limits.MaxRate, "max-rate", 0, "maximum `number` of calls per second of one client; further ones wait.  0 means no limit")
-	flags.IntVar(&f.node.Limits.MaxCallsPerClient, "max-calls-per-client", server.DefaultMaxCallsPerClient, "maximum `number` of concurrent calls of one client on multiplexed connections; further ones are refused")
-	flags.StringVar(&f.maxMessage, "max-message-size", "1GiB", "maximum `size` of a request or result that passes through the node; a request never has more than 64MiB")
-	flags.StringVar(&f.maxMemory, "max-memory-per-client", "512MiB", "maximum total `size` of one client's large requests in progress; further ones wait")
-	flags.DurationVar(&f.node.PollTime, "poll-time", 50*time.Microsecond, "time for which the node busy-polls for a client's next request before it sleeps, which trades CPU time for latency; 0 turns it off")
+	flags.BoolVar(&f.node.Insecure, "insecure", false, "allow plain TCP between nodes on different machines")
+	flags.IntVar(&f.node.Limits.MaxConnections, "max-connections", server.DefaultMaxConnections, "maximum `number` of client connections; an extra eighth is allowed for clients that have few connections")
+	flags.IntVar(&f.node.Limits.MaxConnectionsPerClient, "max-connections-per-client", 0, "maximum `number` of connections per client; 0 means no limit.  A client is identified by its authenticated name, or else by its host")
+	flags.IntVar(&f.node.Limits.MaxRate, "max-rate", 0, "maximum `number` of calls per second from one client; further calls wait.  0 means no limit")
+	flags.IntVar(&f.node.Limits.MaxCallsPerClient, "max-calls-per-client", server.DefaultMaxCallsPerClient, "maximum `number` of concurrent calls from one client on multiplexed connections; further calls are refused")
+	flags.StringVar(&f.maxMessage, "max-message-size", "1GiB", "maximum `size` of a request or result that passes through the node; requests are always limited to 64MiB as well")
+	flags.StringVar(&f.maxMemory, "max-memory-per-client", "512MiB", "maximum total `size` of one client's large requests in progress; further requests wait")
+	flags.DurationVar(&f.node.PollTime, "poll-time", 50*time.Microsecond, "how long the node busy-polls for a client's next request before it sleeps, which uses more CPU time but lowers latency; 0 disables polling")
 	flags.BoolVar(&f.node.AcceptPickle, "accept-pickle", false, acceptPickleUsage)
 	flags.StringVar(&f.nodeCert, "node-cert", "", "PEM `file` with this node's certificate, for mutual TLS (mTLS) between nodes")
-	flags.StringVar(&f.nodeKey, "node-key", "", "PEM `file` with the key of --node-cert")
-	flags.StringVar(&f.nodeCA, "node-ca", "", "PEM `file` with the CA of the nodes' certificates")
-	flags.StringVar(&f.node.NodeURI, "node-uri", cluster.DefaultNodeURI, "`URI` that a certificate needs as subjectAltName to be accepted as a node's")
-	flags.Var(&enum{&f.nodeTLS, []string{tlsRequired, tlsOptional}}, "node-tls", "optional also accepts nodes without TLS, to migrate a running cluster")
-	flags.StringVar(&f.clientCA, "tls-client-ca", "", "PEM `file` or directory with the CAs of client certificates; clients then need one (mTLS)")
-	flags.Var(&enum{&f.clientTLS, []string{tlsRequired, tlsOptional}}, "tls", "optional also accepts clients without TLS or a certificate, until all have migrated")
+	flags.StringVar(&f.nodeKey, "node-key", "", "PEM `file` with the private key for --node-cert")
+	flags.StringVar(&f.nodeCA, "node-ca", "", "PEM `file` with the CA that signs the nodes' certificates")
+	flags.StringVar(&f.node.NodeURI, "node-uri", cluster.DefaultNodeURI, "`URI` that a certificate must have as a subjectAltName to be accepted as a node certificate")
+	flags.Var(&enum{&f.nodeTLS, []string{tlsRequired, tlsOptional}}, "node-tls", "whether other nodes must use TLS; use optional to migrate a running cluster")
+	flags.StringVar(&f.clientCA, "tls-client-ca", "", "PEM `file` or directory with the CAs that sign client certificates; clients must then present a certificate (mTLS)")
+	flags.Var(&enum{&f.clientTLS, []string{tlsRequired, tlsOptional}}, "tls", "whether clients must use TLS; optional also accepts clients without TLS or without a certificate, for use until all have migrated")
 	flags.Var(&enum{&f.logLevel, []string{"debug", "info", "warn", "error"}}, "log-level", "minimum log level")
 	flags.Var(&enum{&f.logFormat, []string{"text", "json"}}, "log-format", "log format")
 }

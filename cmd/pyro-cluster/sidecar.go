@@ -35,15 +35,16 @@ func newSidecar(g *globals) *cobra.Command {
 	var f sidecarFlags
 	cmd := &cobra.Command{
 		Use:   "sidecar NAME URI",
-		Short: "Join a group or a replicated object for an unmodified Pyro server",
-		Long: `sidecar runs beside the server at URI.  It waits until the server and the nodes answer, keeps the server in the group NAME with a lease, and
-takes it out when it is stopped.  Stop the sidecar before the server.  In the host of URI, {ip} stands for POD_IP with dashes, as in 10-0-0-7.
+		Short: "Add an unmodified Pyro server to a group or a replicated object",
+		Long: `sidecar runs next to the server at URI.  Once the server and the nodes respond, it adds the server to the group NAME with a lease.  When the sidecar is
+stopped, it removes the server from the group, so stop the sidecar before the server.  In the host part of URI, {ip} is replaced with POD_IP, written
+with dashes, as in 10-0-0-7.
 
-With --state, NAME is a replicated object in primary mode, and the group is NAME.members.  The first sidecar creates the object with its server's
-state.  The others overwrite that of their server, but stay unready if it has more data than the first had.  A sidecar that is stopped waits for
-its server's running calls.  To change the object later, use "pyro-cluster replicate".
+With --state, NAME is a replicated object in primary mode, and the group is called NAME.members.  The first sidecar creates the object from its server's
+state.  Each later sidecar overwrites its own server's state with the object's.  If that server has more data than the first server had, the sidecar stays
+unready instead.  At shutdown, a sidecar waits for its server's running calls.  To change the object later, use "pyro-cluster replicate".
 
-/readyz returns 200 while the nodes reach the server and, with --state, it is in sync.  Otherwise it returns 503 with the reason, which is also logged.`,
+/readyz returns 200 while the nodes can reach the server and, with --state, the server is in sync.  Otherwise it returns 503 with the reason, which is also logged.`,
 		Example: `  pyro-cluster sidecar greeter PYRO:greeter@10.0.0.7:7000 --http-port 8080
   pyro-cluster sidecar bank PYRO:bank@10.0.0.7:7000 --state get_state,set_state`,
 		Args: exactly("NAME", "URI"),
@@ -60,12 +61,12 @@ its server's running calls.  To change the object later, use "pyro-cluster repli
 			return g.withClient(cmd, func(_ context.Context, c *naming.Client) error { return f.run(cmd, g, c, args[0], uri) })
 		},
 	}
-	cmd.Flags().StringSliceVar(&f.state, "state", nil, "`GET,SET`: the methods that return the state and set it, for a replicated object")
-	cmd.Flags().DurationVar(&f.ttl, "ttl", 10*time.Second, "time after which the server is removed if the sidecar dies")
-	cmd.Flags().IntVar(&f.httpPort, "http-port", 0, "TCP port for /livez and /readyz, on the host of URI; 0 turns it off")
-	cmd.Flags().BoolVar(&f.newContract, "new-contract", false, "join a group whose members declare other contracts")
-	cmd.Flags().BoolVar(&f.overwrite, "overwrite", false, "with --state: join even if the server has data of its own, which is lost")
-	cmd.Flags().DurationVar(&f.drainTimeout, "drain-timeout", 20*time.Second, "with --state: time that the server's running calls get when the sidecar is stopped")
+	cmd.Flags().StringSliceVar(&f.state, "state", nil, "make NAME a replicated object; `GET,SET` are the methods that get and set its state")
+	cmd.Flags().DurationVar(&f.ttl, "ttl", 10*time.Second, "TTL of the lease: if the sidecar dies, the server is removed after this long")
+	cmd.Flags().IntVar(&f.httpPort, "http-port", 0, "TCP port for /livez and /readyz, on the host of URI; 0 disables them")
+	cmd.Flags().BoolVar(&f.newContract, "new-contract", false, "join even if the group's members declare different contracts")
+	cmd.Flags().BoolVar(&f.overwrite, "overwrite", false, "with --state: join even if the server has data of its own; that data is lost")
+	cmd.Flags().DurationVar(&f.drainTimeout, "drain-timeout", 20*time.Second, "with --state: how long to wait for the server's running calls when the sidecar is stopped")
 	return without(cmd, "output")
 }
 

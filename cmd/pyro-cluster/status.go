@@ -16,11 +16,11 @@ func newClusterStatus(g *globals) *cobra.Command {
 	return &cobra.Command{
 		Use:   "status",
 		Short: "Check the health of the cluster, and suggest fixes",
-		Long: `status queries all nodes, and needs no quorum. It reports the leader, how many nodes may fail, and each problem with
-its fix. That includes objects, topics and subscriptions that are stuck: see docs/status.md.
+		Long: `status queries all nodes, and works without a quorum. It reports the leader, how many nodes the cluster can afford to lose,
+and each problem with its fix. Problems include stuck objects, topics and subscriptions: see docs/status.md.
 
-The exit code is 0 if the cluster is healthy, 1 if something needs an operator, and 3 without a quorum, when neither
-writes nor linearizable reads work.`,
+The exit code is 0 if the cluster is healthy, 1 if something needs an operator's attention, and 3 if there is no quorum.
+Without a quorum, writes and linearizable reads fail.`,
 		Example: "  pyro-cluster cluster status\n  pyro-cluster cluster status -o json",
 		Args:    exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -26,7 +26,7 @@ var connectionSection = section{"Connection", append([]string{"ns", "context"}, 
 // flagSections order the flags of commands that have many.
 var flagSections = map[string][]section{
 	"server": {
-		{"Basics (a first node needs --data-dir and --expect 1; one of several also --host and --join)", []string{"data-dir", "expect", "join", "host", "name", "config"}},
+		{"Basics (a single node needs --data-dir and --expect 1; each node of a larger cluster also needs --host and --join)", []string{"data-dir", "expect", "join", "host", "name", "config"}},
 		{"Ports and addresses", []string{"port", "udp-port", "raft-port", "http-port", "advertise", "raft-advertise"}},
 		{"Raft", []string{"profile", "log-store", "hold-format", "quorum-wait", "peer-service", "replace-dead", "replace-dead-dry-run"}},
 		{"Name server and router", []string{"consistency", "route", "no-router", "max-crashes", "primary-timeout", "remove-dead", "autoclean", "poll-time"}},
@@ -34,7 +34,7 @@ var flagSections = map[string][]section{
 		{"Backups", []string{"backup-dir", "backup-every", "backup-keep", "backup-no-events"}},
 		{"Client limits", []string{"max-connections", "max-connections-per-client", "max-calls-per-client", "max-memory-per-client", "max-message-size", "max-rate"}},
 		{"Security between nodes", []string{"node-cert", "node-key", "node-ca", "node-uri", "node-tls", "insecure"}},
-		{"Security towards clients", []string{"tls-cert", "tls-key", "tls-client-ca", "acl-file", "tls", "tls-ca", "tls-common-name", "secret-file", "accept-pickle"}},
+		{"Security for clients", []string{"tls-cert", "tls-key", "tls-client-ca", "acl-file", "tls", "tls-ca", "tls-common-name", "secret-file", "accept-pickle"}},
 		{"Logging and tracing", []string{"log-level", "log-format", "audit-log", "otlp", "pprof"}},
 	},
 	"loadtest run":      loadtestSections(section{"Rarely needed", []string{"csv", "baseline", "control"}}),
@@ -135,7 +135,7 @@ func (h help) writeFlags(w io.Writer, cmd *cobra.Command) {
 	}
 	for _, name := range []string{"ns", "data-dir"} {
 		if cmd.Flag(name) != nil && settable(cmd, name) && !cmd.HasSubCommands() {
-			h.paragraph(w, fmt.Sprintf(`Environment variables set flags, too: %s is --%s.  "config show --origin" in front of the command prints what is set, and where.`, variable(cmd, name), name))
+			h.paragraph(w, fmt.Sprintf(`You can also set flags with environment variables: %s sets --%s.  Put "config show --origin" in front of the command to see each setting and its source.`, variable(cmd, name), name))
 		}
 	}
 }

@@ -78,8 +78,8 @@ func (p Program) diff() *cobra.Command {
 	return &cobra.Command{
 		Use:   "diff OBJECT OBJECT",
 		Short: "Compare the contracts of two objects",
-		Long: `diff lists the methods whose contracts differ between two objects, or that only one has, and exits with 1 if there
-are any. Use it to compare a new version of a server with the group that it is going to join.`,
+		Long: `diff lists the methods whose contracts differ between two objects, and the methods that only one of the objects has. It
+exits with 1 if it finds any. Use it to compare a new version of a server with the group that it is going to join.`,
 		Example: "  pyro-cluster contract diff PYRONAME:bank PYRO:bank@db4.example.org:7000",
 		Args:    p.Exactly("OBJECT", "OBJECT"),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -70,10 +70,10 @@ func (p Program) Export() *cobra.Command {
 	var prefix, backup string
 	cmd := &cobra.Command{
 		Use:   "export",
-		Short: "Print all names and groups as lines of JSON",
-		Long: `export prints each name and each group with its members as a line of JSON, all as they were at one moment.  "pyro-cluster ns import" reads that.
+		Short: "Print all names and groups as JSON lines",
+		Long: `export prints a consistent snapshot of all names and groups, with one line of JSON for each name, and for each group with its members.  "pyro-cluster ns import" reads this format.
 
-With --backup it prints what is in a file of "pyro-cluster backup save": so single names can be restored.  --ns may be a stock name server.`,
+With --backup, it reads a file written by "pyro-cluster backup save", which lets you restore individual names.  --ns can also point to a stock name server.`,
 		Example: `  pyro-cluster ns export > names.jsonl
   pyro-cluster ns export --backup pyro.backup --prefix shop. | pyro-cluster ns import -`,
 		Args: p.Exactly(),
@@ -95,8 +95,8 @@ With --backup it prints what is in a file of "pyro-cluster backup save": so sing
 			return out.Flush()
 		},
 	}
-	cmd.Flags().StringVar(&prefix, "prefix", "", "names that begin with this `text`")
-	cmd.Flags().StringVar(&backup, "backup", "", "print the names in this `file` in place of those of a running cluster")
+	cmd.Flags().StringVar(&prefix, "prefix", "", "only names that begin with this `text`")
+	cmd.Flags().StringVar(&backup, "backup", "", "read the names from this backup `file` instead of a running cluster")
 	return cmd
 }
 
@@ -167,11 +167,11 @@ func (p Program) Import() *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
 		Use:   "import FILE",
-		Short: "Register the names of an export, or of a stock name server's database",
-		Long: `import registers what "pyro-cluster ns export" printed, or what is in the database of a stock name server (pyro5-ns -s sql:FILE, pyro4-ns as well).
+		Short: "Register the names from an export or from a stock name server's database",
+		Long: `import registers the names and groups from the output of "pyro-cluster ns export", or from the database of a stock name server (pyro5-ns or pyro4-ns with -s sql:FILE).
 
-A name or a group that exists is left alone unless --force is given, and the exit code is 1 if it was something else.  So an import can be repeated.  Names and
-members with a lease are left out: their servers register them by themselves.  A group may have more members than the file, and keeps them even with --force.`,
+Existing names and groups are left unchanged unless you pass --force, so an import is safe to repeat.  The exit code is 1 if such an entry differs from the file.  Names and
+members with a lease are skipped, because their servers register them.  If a group has members that are not in the file, it keeps them, even with --force.`,
 		Example: `  pyro-cluster ns import names.jsonl
   pyro-cluster ns import names.sqlite`,
 		Args: p.Exactly("FILE"),
@@ -190,7 +190,7 @@ members with a lease are left out: their servers register them by themselves.  A
 			return i.report()
 		},
 	}
-	cmd.Flags().BoolVar(&force, "force", false, "replace names that exist, and merge into groups that exist")
+	cmd.Flags().BoolVar(&force, "force", false, "replace existing names, and merge into existing groups")
 	return cmd
 }
 

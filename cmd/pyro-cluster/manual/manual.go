@@ -35,7 +35,7 @@ func New(p Program) *cobra.Command {
 	return &cobra.Command{
 		Use:   "man DIR",
 		Short: "Write the manual pages of all commands",
-		Long:  `man writes a page for each command into a directory, which it makes if necessary.  The packages for Linux distributions have these pages already.`,
+		Long:  `man writes a manual page for each command into DIR, and creates the directory if necessary.  The Linux packages already include these pages.`,
 		Example: `  pyro-cluster man ~/.local/share/man/man1
   man pyro-cluster-server`,
 		Args: p.Exactly("DIR"),

@@ -34,10 +34,10 @@ type Program struct {
 func New(p Program) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "config",
-		Short: "Show and check settings, such as those of this machine's node",
-		Long: `config shows the settings of a node, or of another command, and checks a configuration file before a node starts with it.
+		Short: "Show and check the settings of a node or a command",
+		Long: `config shows the settings of a node or of another command, and checks a configuration file before you start a node with it.
 
-Settings come from the command line, from variables, and from files: see "pyro-cluster config show --help".`,
+Settings come from the command line, from environment variables, and from files: see "pyro-cluster config show --help".`,
 	}
 	cmd.AddCommand(p.show(), p.check())
 	return cmd
@@ -47,13 +47,13 @@ func (p Program) show() *cobra.Command {
 	return &cobra.Command{
 		Use:   "show [--origin] [COMMAND] [FLAGS]",
 		Short: "Print each setting of a command, and where it comes from",
-		Long: `show prints the settings with which a command would run, and does nothing else.  Without a COMMAND it prints those of this machine's node: "server" without
-flags reads /etc/pyro-cluster/config.yaml.
+		Long: `show prints the settings that a command would use, without running the command.  Without a COMMAND, it prints the settings of this machine's node.  These are the
+settings of "server" without flags, which reads /etc/pyro-cluster/config.yaml.
 
-Each setting is looked for in these places, and the first one counts: the command line, a variable such as PCLUSTER_PORT, the file of --config (server) or a
-context (commands that ask nodes), the default.  --origin prints which it was.
+Each setting comes from the first of these sources that has it: the command line, an environment variable such as PCLUSTER_PORT, the --config file (for server) or the
+context (for commands that connect to nodes), and finally the default.  --origin prints the source of each setting.
 
-Put "config show --origin" in front of any command line to see what it would do.`,
+Put "config show --origin" in front of any command line to see which settings it would use.`,
 		Example: `  pyro-cluster config show --origin
   pyro-cluster config show --origin server --config new.yaml --port 7000
   pyro-cluster config show --origin ns list`,
@@ -85,10 +85,10 @@ func (p Program) check() *cobra.Command {
 	return &cobra.Command{
 		Use:   "check [FILE]",
 		Short: "Check the configuration file of a node",
-		Long: `check reads a configuration file as "server --config FILE" does, and the files with certificates that it names.  It finds what would keep the node from starting:
-unknown keys, bad values, and settings that exclude each other.  It binds no ports and does not read the node's data.
+		Long: `check reads a configuration file as "server --config FILE" does, including the certificate files that it refers to.  It reports what would keep the node from starting:
+unknown keys, invalid values and conflicting settings.  It does not bind any ports or read the node's data.
 
-Without a FILE it checks the settings of this machine's node.  Run it as the user of the service, who has to be able to read the files.`,
+Without a FILE, it checks the settings of this machine's node.  Run it as the service's user, because that user must be able to read the files.`,
 		Example: `  sudo -u pyro-cluster pyro-cluster config check
   pyro-cluster config check new.yaml`,
 		Args: func(_ *cobra.Command, args []string) error {

@@ -60,14 +60,14 @@ func Bundle(p Program) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "bundle [FILE]",
 		Short: "Save logs, state, metrics and profiles of all nodes to one file",
-		Long: `bundle asks all nodes for the end of their logs, their settings, metrics and profiles, and how they see the cluster.  It writes all of it to FILE, a
-.tar.gz with a README.txt, by default in the current directory.  It works while nodes are down, and says what it could not get.
+		Long: `bundle collects each node's recent log, settings, metrics, profiles and view of the cluster.  It writes them to FILE, a .tar.gz archive
+with a README.txt, which by default goes in the current directory.  The command works even if some nodes are down, and reports what it could not collect.
 If no node answers, the exit code is 3.
 
 Logs, settings and profiles require the admin permission, which programs on a node's own machine have: see docs/rights.md.
 
-Secrets are left out: passwords, tokens, handshakes and private keys.  --hide-names also replaces the names of objects, groups and topics.  Addresses of
-machines stay.  Review the file before you share it.`,
+The bundle omits secrets: passwords, tokens, handshakes and private keys.  --hide-names also replaces the names of objects, groups and topics.  Machine
+addresses are not hidden.  Review the file before you share it.`,
 		Example: `  pyro-cluster support bundle
   pyro-cluster support bundle trouble.tar.gz --hide-names --log /var/log/bank.log`,
 		Args: func(_ *cobra.Command, args []string) error {
@@ -107,8 +107,8 @@ machines stay.  Review the file before you share it.`,
 			return nil
 		},
 	}
-	cmd.Flags().BoolVar(&hide, "hide-names", false, "replace the names of objects, groups and topics by others")
-	cmd.Flags().StringSliceVar(&logs, "log", nil, "`file` of this machine whose end is to be in the bundle, such as the log of an object server; repeatable")
+	cmd.Flags().BoolVar(&hide, "hide-names", false, "replace the names of objects, groups and topics with pseudonyms")
+	cmd.Flags().StringSliceVar(&logs, "log", nil, "include the end of this local `file`, such as the log of an object server; repeatable")
 	return cmd
 }
 

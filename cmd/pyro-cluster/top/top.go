@@ -43,17 +43,17 @@ type Program struct {
 	Choice func(value *string, allowed ...string) pflag.Value
 }
 
-const long = `top asks all nodes for their metrics, each second, and shows what happened in between: what each server does, and which methods are called most,
-take longest or fail.  Calls of all servers are added up.
+const long = `top polls the metrics of all nodes every second, and shows the activity since the previous poll: the load on each server, and which methods are called most,
+take longest or fail.  Calls are summed over all servers.  RUNNING is the average number of calls in flight.
 
-Nodes count their own calls and those that they forward.  Calls that go straight to object servers are counted there: name those that have metrics
-with --target.  RUNNING is how many calls are in flight on average.  Members of pc.serve and naming.Serve report to the nodes: their rows cover half a minute.
+A node counts the calls that it serves or forwards.  Calls that go directly to an object server are counted by that server; if it serves metrics, add it
+with --target.  Group members that use pc.serve or naming.Serve report their calls to the nodes, and their rows cover the last 30 seconds.
 
-With --clients, or the key u, the rows are those who call the nodes, by the name in their handshakes or certificates, or else by host.  To see them you
-need permission to look up all names.
+With --clients, or the u key, each row is a client of the nodes.  A client is identified by the name in its handshake or certificate, or else by its host.  This view
+requires permission to look up all names.
 
-Keys: c calls, t time, f failures, r running, b bytes sort by that; o shows objects instead of methods, u clients, w also calls that wait for changes; q quits.
-Without a terminal, with --once or -o json it prints once and exits.`
+Press c, t, f, r or b to sort by calls, time, failures, running calls or bytes.  Press o to show objects instead of methods, u to show clients, w to include
+calls that wait for changes, and q to quit.  With --once or -o json, or without a terminal, top prints once and exits.`
 
 // New returns the command.
 func New(p Program) *cobra.Command {
@@ -80,12 +80,12 @@ func New(p Program) *cobra.Command {
 		words[i] = string(o)
 	}
 	flags := cmd.Flags()
-	flags.StringSliceVar(&t.targets, "target", nil, "more servers with metrics, `host:port,...` or URLs")
-	flags.DurationVar(&t.every, "every", time.Second, "time between two refreshes")
+	flags.StringSliceVar(&t.targets, "target", nil, "additional servers to read metrics from, as `host:port,...` or URLs")
+	flags.DurationVar(&t.every, "every", time.Second, "refresh interval")
 	flags.BoolVar(&t.once, "once", false, "print the table once, and exit")
-	flags.BoolVar(&t.show.byObject, "objects", false, "one row for all methods of an object")
-	flags.BoolVar(&t.show.byClient, "clients", false, "rows for those who call the nodes, instead of methods")
-	flags.Var(p.Choice(&sort, words...), "sort", "what the rows are sorted by")
+	flags.BoolVar(&t.show.byObject, "objects", false, "show one row per object instead of one per method")
+	flags.BoolVar(&t.show.byClient, "clients", false, "show the nodes' clients instead of methods")
+	flags.Var(p.Choice(&sort, words...), "sort", "column to sort the rows by")
 	return cmd
 }
 
