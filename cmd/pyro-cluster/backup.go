@@ -21,7 +21,7 @@ import (
 
 func newBackup(g *globals) *cobra.Command {
 	return newGroup("backup", "Back up and restore a cluster",
-		`backup saves what the cluster knows to a file, and tells what is in such a file.  "pyro-cluster restore" begins a new cluster with it.`,
+		`backup saves the cluster's data to a file, and shows what a backup file contains.  "pyro-cluster restore" starts a new cluster from a backup.`,
 		newBackupSave(g), newBackupInspect(g), newRestore(g))
 }
 
@@ -30,13 +30,15 @@ func newBackupSave(g *globals) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "save FILE",
 		Short: "Save a backup of the running cluster",
-		Long: `save writes a backup to FILE: all names, groups and subscriptions, and the events of durable topics, with every change that was acknowledged before.  So it
-has the state of replicated objects, too.  It needs a quorum, and does not interrupt the cluster.
+		Long: `save writes a backup to FILE.  The backup contains all names, groups and subscriptions, the events of durable topics, and the state of
+replicated objects.  It includes every change that was acknowledged before the backup began.  The command needs a quorum, and does not interrupt
+the cluster.
 
-An existing FILE is replaced when the new backup is complete and on disk, and is left alone if something fails.  --timeout applies to each part.
+An existing FILE is replaced only when the new backup is complete and on disk, so a failure leaves it unchanged.  Symbolic links are followed.
+The backup is transferred in parts, and --timeout applies to each part.
 
-A FILE of - is standard output, and the summary goes to standard error then.  Standard output, a pipe or a device gets the backup as it comes, so
-check the exit code.  A symbolic link is followed.`,
+If FILE is "-", the backup goes to standard output and the summary to standard error.  When the command writes to standard output, a pipe or a
+device, it streams the backup, so check the exit code to be sure that the backup is complete.`,
 		Example: `  pyro-cluster backup save pyro.backup --ns n1:9090,n2:9090,n3:9090
   pyro-cluster backup save - | gpg --encrypt -r ops >pyro.backup.gpg
   pyro-cluster backup save small.backup --no-events`,
@@ -63,7 +65,7 @@ check the exit code.  A symbolic link is followed.`,
 			return g.print(summary, value, func(w io.Writer) { fmt.Fprintf(w, "saved %s, %s\n", args[0], numtext.Count(int(info.Size), "byte")) })
 		},
 	}
-	cmd.Flags().BoolVar(&noEvents, "no-events", false, "leave out the events of durable topics: they are empty after a restore, but replicated objects keep their state")
+	cmd.Flags().BoolVar(&noEvents, "no-events", false, "omit the events of durable topics: the topics are empty after a restore, but replicated objects keep their state")
 	return cmd
 }
 
@@ -163,10 +165,10 @@ func newBackupInspect(g *globals) *cobra.Command {
 	return without(&cobra.Command{
 		Use:   "inspect FILE",
 		Short: "Verify a backup and show its contents",
-		Long: `inspect reads all of a backup as "pyro-cluster restore" does, and so tells whether it can be restored.  The exit code is 6 if it is damaged.
-A FILE of - is standard input, and a directory stands for its newest scheduled backup.
+		Long: `inspect checks whether a backup can be restored, by reading all of it as "pyro-cluster restore" does.  The exit code is 6 if the backup is
+damaged.  If FILE is "-", the command reads standard input.  If FILE is a directory, it reads the newest scheduled backup there.
 
-REVISION counts the changes since the cluster began.  The second table has the durable topics, with their first and last offsets.`,
+REVISION is the number of changes since the cluster was created.  The second table lists the durable topics, with their first and last offsets.`,
 		Example: "  pyro-cluster backup inspect pyro.backup\n  pyro-cluster backup inspect pyro.backup -o json",
 		Args:    exactly("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -243,11 +245,12 @@ func newRestore(g *globals) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "restore FILE --data-dir DIR",
 		Short: "Start a new cluster from a backup",
-		Long: `restore makes DIR the data directory of the first node of a new cluster, which has all that is in the backup.  DIR must not have the data of a node.
-A FILE of - is standard input, and a directory stands for its newest scheduled backup.
+		Long: `restore creates a new cluster with the contents of a backup, by setting up DIR as the data directory of its first node.  DIR must not
+already contain a node's data.  If FILE is "-", the command reads standard input.  If FILE is a directory, it reads the newest scheduled backup there.
 
-Start that node with "pyro-cluster server --data-dir DIR", and the others with empty directories and its address in --join.  Do not restore the backup
-for each node: each would begin a cluster of its own.  Nodes of the old cluster cannot join; stop them.`,
+Start the first node with "pyro-cluster server --data-dir DIR".  Start the other nodes with empty data directories, and with the first node's
+address in --join.  Do not restore the backup on every node, because each would form its own cluster.  Stop the nodes of the old cluster: they
+cannot join the new one.`,
 		Example: `  pyro-cluster restore pyro.backup --data-dir /var/lib/pyro-cluster
   pyro-cluster server --data-dir /var/lib/pyro-cluster --host n1.example.org`,
 		Args: exactly("FILE"),
@@ -277,6 +280,6 @@ for each node: each would begin a cluster of its own.  Nodes of the old cluster 
 			})
 		},
 	}
-	cmd.Flags().StringVar(&dir, "data-dir", "", "`directory` of the new node (required)")
+	cmd.Flags().StringVar(&dir, "data-dir", "", "data `directory` of the new node (required)")
 	return without(cmd, "ns", "timeout")
 }

@@ -13,25 +13,26 @@ func newGen() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "gen --type INTERFACE [DIRECTORY]",
 		Short: "Generate a typed proxy and a skeleton from a Go interface",
-		Long: `gen reads an interface of the package in DIRECTORY, which is the current one unless given, and writes a Go file with
+		Long: `gen reads an interface from the Go package in DIRECTORY (by default the current directory), and generates a Go file. For an interface
+named Calculator, the file contains:
 
-  NewCalculatorProxy     a Calculator whose methods are calls through a proxy of an object or an object group
-  CalculatorServant      an object that a daemon serves, made from any Calculator
+  NewCalculatorProxy     returns a Calculator whose methods call a remote object or object group through a proxy
+  CalculatorServant      wraps any Calculator in an object that a daemon can serve
   CalculatorContracts    the contracts of the methods, if any method has one
 
-for an interface Calculator. Numbers, text and bytes are sent and read without reflection. Every method needs an error as its last result, and
-should take a context first. With --pyi gen writes type hints for Python as well. Comments above a method say what is special about it:
+The generated code encodes and decodes numbers, strings and bytes without reflection. Every method must have an error as its last result, and
+should take a context as its first parameter. With --pyi, gen also writes Python type hints. You can put these directives above a method:
 
-  //pyro:readonly      it changes nothing: it may be sent again, and to several servers
-  //pyro:idempotent    running it again, perhaps later, changes nothing more: it may be sent again
+  //pyro:readonly      the method does not change anything, so a call may be retried, or sent to several servers
+  //pyro:idempotent    running the method again, even later, has no further effect, so a call may be retried
   //pyro:once          the server caches its replies: a retry gets the cached reply, so the call runs once
-  //pyro:hedged        a slow call of an idempotent method may be sent to a second server, too; one that changes nothing always may
-  //pyro:within 200ms  how long a call may take
-  //pyro:oneway        the caller does not wait
-  //pyro:name NAME     callers use this name, in place of the Go name in snake_case
-  //pyro:keywords      the proxy sends the arguments by name
+  //pyro:hedged        a slow call of this idempotent method may also be sent to a second server; read-only methods always allow that
+  //pyro:within 200ms  the time limit for a call
+  //pyro:oneway        the caller does not wait for a reply
+  //pyro:name NAME     callers use this name instead of the Go name in snake_case
+  //pyro:keywords      the proxy sends the arguments as keyword arguments
 
-docs/gen.md has the details.`,
+See docs/gen.md.`,
 		Example: `  pyro-cluster gen --type Calculator
   pyro-cluster gen --type Calculator --out proxy.go --pyi stubs/calculator.pyi ./calculator
   //go:generate pyro-cluster gen --type Calculator`,
@@ -48,8 +49,8 @@ docs/gen.md has the details.`,
 		},
 		RunE: func(cmd *cobra.Command, _ []string) error { return gen.Generate(cmd.Context(), o) },
 	}
-	cmd.Flags().StringVar(&o.Type, "type", "", "the `interface`")
-	cmd.Flags().StringVar(&o.Out, "out", "", "the Go `file`, in the package's directory (default INTERFACE_pyro.go, in snake_case)")
-	cmd.Flags().StringVar(&o.Stub, "pyi", "", "`file` for Python's type hints, such as calculator.pyi")
+	cmd.Flags().StringVar(&o.Type, "type", "", "name of the Go `interface`")
+	cmd.Flags().StringVar(&o.Out, "out", "", "Go `file` to write, which must be in the package's directory (default INTERFACE_pyro.go, in snake_case)")
+	cmd.Flags().StringVar(&o.Stub, "pyi", "", "write Python type hints to this `file`, such as calculator.pyi")
 	return without(cmd, append(securityFlags, "ns", "timeout", "output")...)
 }

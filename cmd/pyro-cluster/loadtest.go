@@ -21,10 +21,11 @@ import (
 
 func newLoadtest(g *globals) *cobra.Command {
 	return newGroup("loadtest", "Run load tests with fault injection",
-		`loadtest generates load with your Python script, or on an object, a group or a durable topic, and injects faults on a schedule. It reports
-throughput, latency, errors, recovery time, and whether an answer was wrong, or a call ran twice or was lost. "loadtest capacity" finds the highest rate that meets an SLO.
+		`loadtest generates load and injects faults on a schedule. The load comes from your Python script, or is sent directly to an object, a group or
+a durable topic. The report shows throughput, latency, errors and recovery time, and whether any call returned a wrong result, ran twice or was
+lost. "loadtest capacity" finds the highest rate that meets a service level objective (SLO).
 
-With --spawn it starts its own cluster and object servers, so it needs no deployment.
+With --spawn, loadtest starts its own cluster and object servers, so you do not need a deployment.
 See docs/loadtest.md.`,
 		newLoadtestRun(g), newLoadtestCapacity(g), newLoadtestServe(g), newLoadtestCompare(g), newLoadtestMerge(), newLoadtestRawTCP(), newLoadtestCounter(g), newLoadtestPeer())
 }
@@ -43,66 +44,71 @@ func newLoadtestRun(g *globals) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "run [SCRIPT.py] [TARGET]",
 		Short: "Generate load and report the results",
-		Long: `run generates load and prints a report. It runs the tasks of a Python script; or it calls any method of any object with --call; or it calls
-test servers, which are a TARGET of "loadtest serve" (PYRONAME:loadtest, PYRO:loadtest@host:port) or which it starts with --spawn. --timeout
-applies to each call, retries included.
+		Long: `run generates load and prints a report. It can run the tasks of a Python script, call any method of any object (--call), or call test
+servers. For test servers, either start them with "loadtest serve" and name them as TARGET (PYRONAME:loadtest, PYRO:loadtest@host:port), or let
+--spawn start them. --timeout applies to each call, including its retries.
 
-Scripts: each function under @load.task is a workload, and one under @load.around checks the service before and after the load. A failed assert
-fails the run. A TARGET after the script names the service whose servers the faults hit, if you do not use --spawn. See docs/loadtest.md.
+Scripts: each function decorated with @load.task is a workload. A function decorated with @load.around checks the service before and after the
+load. A failed assert fails the run. If you do not use --spawn, a TARGET after the script names the service to inject faults into. See
+docs/loadtest.md.
 
-Load: without --rate it is a closed loop, in which each of --callers makes one call after another. With --rate it is an open loop: latency
-counts from when a call was due, which avoids coordinated omission.
+Load: without --rate, the test is a closed loop, in which each of the --callers makes one call after another. With --rate, it is an open loop:
+latency is measured from the time when a call was due, which avoids coordinated omission.
 
-Spikes: --spike 2000@10s+5s raises the rate to 2000 calls per second after 10 s, for 5 s. The service need not keep up, but it must recover,
-so --slo needs a condition on recovery or on [after spike]. The report treats a spike like a fault. Its recovery time counts from its start,
-and the phase "after spike" begins --settle after its end. Set --callers to the spike's rate times --timeout.
+Spikes: --spike 2000@10s+5s raises the rate to 2000 calls per second after 10 s, for 5 s. The service does not have to keep up, but it must
+recover, so --slo must include a condition on recovery or on [after spike]. The report treats a spike like a fault. Recovery time is measured
+from the start of the spike, and the phase "after spike" begins once the spike has ended and --settle has passed. Set --callers to the spike's
+rate times --timeout.
 
-Workloads: add, echo:SIZE, oneway, and the name server's lookup and register; or a weighted mix: add=3,echo:1KiB=1.
-publish[:SIZE] needs no TARGET: it publishes to a temporary durable topic, and measures the latency to a subscriber.
+Workloads: --work takes add, echo:SIZE, oneway, the name server operations lookup and register, or a weighted mix such as add=3,echo:1KiB=1.
+publish[:SIZE] does not need a TARGET: it publishes to a temporary durable topic, and measures the latency to a subscriber.
 
-Arguments of --call may contain {{counter}} (0, 1, 2, ...), {{uuid}} (new in every call and run), {{random:N}} (0 to N-1) and {{line:FILE}} (the
-file's lines in turn). Spaces separate them, except inside a JSON value or single quotes.
+The arguments in --call may contain {{counter}} (0, 1, 2, ...), {{uuid}} (unique across calls and runs), {{random:N}} (0 to N-1) and {{line:FILE}}
+(the file's lines in turn). Arguments are separated by spaces, except inside a JSON value or single quotes.
 
-Your own programs: --spawn nodes=3,bank=3 --command 'bank=python bank.py' runs three copies of a shell command, with the nodes' address in
-PCLUSTER_NS. Programs start in the order of --spawn. One is ready when the group, replicated object or consumer group of its name has a
-server or worker for each copy, or else when the URL of --ready NAME=URL answers. In both flags, {copy} is the number of the copy. As a fault's
-target, bank is any one copy, and bank2 the second. A program fails the run if it exits by itself, or is not ready within --ready-timeout.
+Your own programs: --spawn nodes=3,bank=3 --command 'bank=python bank.py' runs three instances of a shell command, with the nodes' address in
+PCLUSTER_NS. Programs start in the order given in --spawn. A program is ready when the group, replicated object or consumer group with the same
+name has a server or worker for each instance. Alternatively, give --ready NAME=URL, and the program is ready when that URL responds. In --command
+and --ready, {copy} is replaced by the instance number. As the target of a fault, bank means any one instance, and bank2 the second. The run
+fails if a program exits by itself, or is not ready within --ready-timeout.
 
-Replicated objects: --spawn replicated-python=3 starts a counter on stock Pyro5 servers, and replicated=3 one in Go. Further keys are
-mode=primary or active, state=SIZE, and library=pyro_cluster for pc.serve. In your own deployment, start "loadtest serve --replicated MODE"
-and give --replicated here. The counter's workloads are add and read.
+Replicated objects: --spawn replicated-python=3 starts a replicated counter on stock Pyro5 servers, and replicated=3 starts one on Go servers.
+You can add mode=primary or mode=active, state=SIZE, and library=pyro_cluster to use pc.serve. In your own deployment, start
+"loadtest serve --replicated MODE" and pass --replicated to this command. The counter's workloads are add and read.
 
 Faults: KIND:TARGET@WHEN[+DURATION][,every=INTERVAL][,delay=TIME]
-  kill, stop       SIGKILL or SIGTERM; with +DURATION the process is restarted
-  restart          SIGTERM, and an immediate restart
-  rollout          replaces the copies of a program one by one with the command of --next; without that, a rolling restart, also of nodes
-  rollback         the same, back to the command of --command
-  pause            SIGSTOP for DURATION
-  slow             delays each message by delay
+  kill, stop       sends SIGKILL or SIGTERM; with +DURATION, the process is restarted after that time
+  restart          sends SIGTERM, and restarts the process immediately
+  rollout          replaces a program's instances one by one with the --next command; without --next, does a rolling restart, which also works on nodes
+  rollback         like rollout, but returns to the original --command
+  pause            suspends the process with SIGSTOP for DURATION
+  slow             delays each message by the time given in delay
   half-open        drops data on existing connections for DURATION
   partition        drops all traffic for DURATION
-  reset, cut       resets connections; cut does so in mid-message
-  random           kill or pause for up to DURATION, one at a time; its target may be "any". Needs --spawn
+  reset, cut       resets connections; cut does so in the middle of a message
+  random           kills or pauses one process at a time, for up to DURATION; the target may be "any". Needs --spawn
 Targets: replica (any object server), primary, leader, follower, replicas, nodes, all, a spawned process (replica2, python1, node3, bank2), or
-the id of your member or node.
+the id of a member or node in your own deployment.
 
-In your own deployment, process faults run your shell commands: --fault-exec 'ssh {host} systemctl kill -s {signal} pyro'. Placeholders are
-{host}, {port}, {name}, {kind} (node or server), {signal} (KILL, TERM, STOP, CONT) and {action} (kill, stop, start, restart, pause, resume,
-partition, heal). Actions without a signal need their own command: 'start=ssh {host} systemctl start pyro'. So do rollout and rollback, whose
-command replaces all copies. A partition cuts a whole machine off if you give both 'partition=COMMAND' and 'heal=COMMAND'. Without them it
-affects only the generator's connections, as the other network faults do. A fault with a duration is healed even if the run ends early.
---dry-run prints the commands.
+In your own deployment, process faults are injected by shell commands that you supply: --fault-exec 'ssh {host} systemctl kill -s {signal} pyro'.
+The placeholders are {host}, {port}, {name}, {kind} (node or server), {signal} (KILL, TERM, STOP, CONT) and {action} (kill, stop, start, restart,
+pause, resume, partition, heal). An action that has no signal needs its own command: 'start=ssh {host} systemctl start pyro'. Rollout and rollback
+also need their own commands, which must replace all instances. --dry-run prints the commands without running them.
 
-SLO: p50 p90 p95 p99 p99.9 p99.99 max gap errors rate, for the whole run, for phases (p99[before]<1ms) or for a task (p95{pay}<50ms); and twice
-lost phantom recovery delivery-p50 delivery-p99 delivery-max. Each takes < <= = >= or >. The exit code is 1 if a condition fails, if the rate is not
-sustained, or if the ledger shows lost or duplicated calls that neither --contract nor a condition allows.
+If you give both 'partition=COMMAND' and 'heal=COMMAND', a partition cuts off a whole machine. Otherwise it affects only the load generator's
+connections, like the other network faults. A fault with a duration is healed even if the run ends early.
 
---control localhost:9094 serves PYRO:loadtest.control@localhost:9094, without authentication. Its method phase(NAME) starts a phase and returns
-the results of the previous one, and stop() ends the load.
+SLO: a condition compares a metric with a limit, using <, <=, =, >= or >. The metrics p50, p90, p95, p99, p99.9, p99.99, max, gap, errors and rate
+apply to the whole run, to a phase (p99[before]<1ms) or to a task (p95{pay}<50ms). The other metrics are twice, lost, phantom, recovery,
+delivery-p50, delivery-p99 and delivery-max. The exit code is 1 if a condition fails, if the rate is not sustained, or if the ledger (the servers'
+record of the calls that they ran) shows lost or duplicated calls that neither --contract nor a condition allows.
 
-A scenario file has the flags' names as keys; fault, spike, command, next, ready and baseline are lists, and script names a script. Flags override it.
-It has no keys for the files of reports, nor for the flags that only "loadtest capacity" has.`,
-		Example: `  # test servers, of which one is killed, and then the leader of the nodes
+--control localhost:9094 serves the object PYRO:loadtest.control@localhost:9094, without authentication. Its method phase(NAME) starts a new phase
+and returns the results of the previous one. Its method stop() ends the load.
+
+A scenario file uses the flag names as keys. The keys fault, spike, command, next, ready and baseline take lists, and the key script names a script.
+Flags override the file. Report files, and the flags specific to "loadtest capacity", cannot be set in a scenario file.`,
+		Example: `  # start test servers, kill one of them, then kill the leader node
   pyro-cluster loadtest run --spawn nodes=3,replicas=3 --rate 200 --callers 500 \
       --fault kill:replica@3s --fault kill:leader@6s --slo twice=0,lost=0
 
@@ -110,19 +116,19 @@ It has no keys for the files of reports, nor for the flags that only "loadtest c
   pyro-cluster loadtest run --spawn nodes=3,replicas=3 --work add=3,echo:1KiB \
       --rate 200:5s,1000:5s --html report.html
 
-  # a script and its servers; run this and the following in examples/python
+  # a script and its servers; run this and the following examples in examples/python
   pyro-cluster loadtest run bank_load.py --spawn nodes=3,bank=3 --command 'bank=python bank.py' \
       --rate 50 --callers 500 --duration 15s --fault kill:primary@5s+2s \
       --slo 'p95{deposit}<2s,errors=0'
 
-  # a rolling restart; docs/loadtest-rollouts.md deploys another version
+  # a rolling restart; to deploy a new version, see docs/loadtest-rollouts.md
   pyro-cluster loadtest run bank_load.py --spawn nodes=3,bank=3 --command 'bank=python bank.py' \
       --rate 50 --callers 500 --duration 20s --fault rollout:bank@5s --slo errors=0
 
-  # one method of a service that runs, as after "pyro-cluster dev" and "python bank.py"
+  # one method of a running service, e.g. after "pyro-cluster dev" and "python bank.py"
   pyro-cluster loadtest run --call 'PYRONAME:bank balance user{{random:1000}}' --callers 16
 
-  # the commands by which a fault would hit that service
+  # print the commands that would inject a fault into that service
   pyro-cluster loadtest run bank_load.py PYRONAME:bank --fault kill:replica@3s+2s --dry-run \
       --fault-exec 'ssh {host} systemctl kill -s {signal} bank' \
       --fault-exec 'start=ssh {host} systemctl start bank'`,
@@ -153,11 +159,11 @@ func splitScript(args []string) (script string, rest []string) {
 
 func (f *runFlags) add(flags *pflag.FlagSet) {
 	f.addShared(flags)
-	flags.StringVar(&f.Rate, "rate", "", "open loop at this `rate` in calls per second, or steps such as 1000:10s,5000:10s")
+	flags.StringVar(&f.Rate, "rate", "", "run an open loop at this `rate` in calls per second, or in steps such as 1000:10s,5000:10s")
 	flags.DurationVar(&f.Duration, "duration", f.Duration, "length of the measurement, unless --rate has steps")
 	flags.StringSliceVar(&f.Baseline, "baseline", nil, "first measure these baselines under the same load: `rawtcp,pyro5`")
 	flags.StringVar(&f.Control, "control", "", "serve the control object, which starts phases and stops the run, on `host:port`")
-	flags.StringVar(&f.csv, "csv", "", "write the intervals to this `file`")
+	flags.StringVar(&f.csv, "csv", "", "write the results of each interval to this CSV `file`")
 }
 
 // addShared adds the flags that run and capacity have in common.
@@ -165,22 +171,22 @@ func (f *runFlags) addShared(flags *pflag.FlagSet) {
 	flags.StringVar(&f.scenario, "scenario", "", "YAML `file` with settings")
 	flags.StringVar(&f.Name, "name", "", "name of the run in the report")
 	flags.StringVar(&f.Call, "call", "", "call `'OBJECT METHOD [ARG...]'` instead of a test server; ARG may contain {{counter}}, {{uuid}}, {{random:N}}, {{line:FILE}}")
-	flags.BoolVar(&f.allText, "string", false, "send all arguments of --call as text")
-	flags.StringVar(&f.Spawn, "spawn", "", "processes to start, as `NAME=COUNT,...`.  Besides nodes=3, name your programs (bank=3,worker=2), test servers in Go (replicas=3) or stock Pyro5 (python=1), or a counter (replicated=3, replicated-python=3)")
-	flags.StringArrayVar(&f.Commands, "command", nil, "`NAME=COMMAND`: the shell command of a program that --spawn names; may be repeated")
-	flags.StringArrayVar(&f.Next, "next", nil, "`NAME=COMMAND`: the shell command of a program's next version, which the fault rollout deploys; may be repeated")
-	flags.StringArrayVar(&f.Ready, "ready", nil, "`NAME=URL`, with http, https or tcp, that answers once a program is ready, if the nodes cannot tell; may be repeated")
-	flags.DurationVar(&f.ReadyTimeout, "ready-timeout", 0, "time that a spawned program gets to be ready, at each start (default 1m)")
+	flags.BoolVar(&f.allText, "string", false, "send all arguments of --call as strings")
+	flags.StringVar(&f.Spawn, "spawn", "", "processes to start, as `NAME=COUNT,...`.  These can be nodes (nodes=3), your own programs (bank=3,worker=2), test servers in Go (replicas=3) or stock Pyro5 (python=1), or a replicated counter (replicated=3, replicated-python=3)")
+	flags.StringArrayVar(&f.Commands, "command", nil, "`NAME=COMMAND`: the shell command of a program named in --spawn; may be repeated")
+	flags.StringArrayVar(&f.Next, "next", nil, "`NAME=COMMAND`: the shell command of a program's next version, which a rollout fault deploys; may be repeated")
+	flags.StringArrayVar(&f.Ready, "ready", nil, "`NAME=URL`: an http, https or tcp URL that responds once the program is ready, for programs whose readiness the nodes cannot see; may be repeated")
+	flags.DurationVar(&f.ReadyTimeout, "ready-timeout", 0, "how long to wait for a spawned program to become ready, each time it starts (default 1m)")
 	flags.BoolVar(&f.Replicated, "replicated", false, "TARGET is the replicated counter, whose state holds the ledger")
 	flags.StringVar(&f.Work, "work", f.Work, "`workload`: add, echo:SIZE, oneway, read, publish[:SIZE], lookup, register, or a mix")
-	flags.StringSliceVar(&f.Client, "client", nil, "`libraries` that make the calls, in turn: go, python-threads, python-asyncio (default: go)")
-	flags.IntVar(&f.Callers, "callers", f.Callers, "maximum calls or tasks in flight")
+	flags.StringSliceVar(&f.Client, "client", nil, "client `libraries` that take turns making the calls: go, python-threads, python-asyncio (default: go)")
+	flags.IntVar(&f.Callers, "callers", f.Callers, "maximum number of calls or tasks in flight")
 	flags.IntVar(&f.Processes, "processes", 0, "`number` of Python processes that run the tasks of a script (default 1)")
-	flags.IntVar(&f.Connections, "connections", 0, "maximum connections to each server; 0: no limit")
+	flags.IntVar(&f.Connections, "connections", 0, "maximum number of connections to each server; 0 means no limit")
 	flags.DurationVar(&f.Warmup, "warmup", f.Warmup, "length of the warm-up, which is not measured")
 	flags.DurationVar(&f.Silence, "silence-timeout", 0, "keepalive timeout, after which calls fail over (default 1s; 2s for publish)")
 	flags.DurationVar(&f.Drain, "drain", f.Drain, "time limit for sending the backlog at the end of an open loop")
-	flags.DurationVar(&f.Interval, "interval", 0, "length of the intervals in the report (default: about 240 in all)")
+	flags.DurationVar(&f.Interval, "interval", 0, "length of the intervals in the report (default: chosen to give about 240 intervals)")
 	flags.Uint64Var(&f.Seed, "seed", 0, "random seed for fault targets, the workload mix and {{random:N}} (default: random)")
 	flags.BoolVar(&f.ViaRouter, "via-router", false, "call through the nodes' router, as stock clients do")
 	flags.Var(&enum{&f.Pick, failover.PickerNames()}, "pick", "load-balancing policy")
@@ -190,13 +196,13 @@ func (f *runFlags) addShared(flags *pflag.FlagSet) {
 	flags.StringArrayVar(&f.Fault, "fault", nil, "`fault` to inject, such as kill:replica@5s+2s; may be repeated")
 	flags.StringArrayVar(&f.Spike, "spike", nil, "`RATE@WHEN+DURATION`: raise the rate for a while, such as 2000@10s+5s; may be repeated")
 	flags.StringArrayVar(&f.FaultExec, "fault-exec", nil, "`[ACTION=]COMMAND` that injects faults into external processes, such as 'ssh {host} systemctl kill -s {signal} pyro'; may be repeated")
-	flags.DurationVar(&f.FaultTimeout, "fault-timeout", f.FaultTimeout, "timeout of each --fault-exec command; above 30s, also the time that a spawned program gets after SIGTERM")
+	flags.DurationVar(&f.FaultTimeout, "fault-timeout", f.FaultTimeout, "timeout for each --fault-exec command; a value above 30s also extends the time that a spawned program has to exit after SIGTERM")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "print what the faults would do to an external target, and exit")
-	flags.DurationVar(&f.Settle, "settle", f.Settle, "time after the end of a fault or spike that still belongs to its phase")
-	flags.StringVar(&f.SLO, "slo", "", "`conditions` that must hold: p99<5ms,errors<0.01%,twice=0,lost=0")
-	flags.StringVar(&f.Python, "python", f.Python, "`program` for scripts, and for Python test servers and clients; it needs Pyro5, and for some pyro_cluster")
-	flags.StringVar(&f.Logs, "logs", "", "keep the output of a script and of the processes that --spawn starts in this `directory`")
-	flags.StringVar(&f.json, "json", "", "write the report to this `file`")
+	flags.DurationVar(&f.Settle, "settle", f.Settle, "how long the phase of a fault or spike continues after the fault or spike has ended")
+	flags.StringVar(&f.SLO, "slo", "", "`conditions` that the run must meet, such as p99<5ms,errors<0.01%,twice=0,lost=0")
+	flags.StringVar(&f.Python, "python", f.Python, "Python `program` (interpreter) that runs scripts, test servers and clients; it needs Pyro5, and some of these also need pyro_cluster")
+	flags.StringVar(&f.Logs, "logs", "", "`directory` in which to save the output of the script and of spawned processes")
+	flags.StringVar(&f.json, "json", "", "write the report as JSON to this `file`")
 	flags.StringVar(&f.html, "html", "", "write an HTML report with plots to this `file`")
 	flags.StringVar(&f.junit, "junit", "", "write the verdicts as JUnit test cases to this `file`")
 	recordSingleFlags(flags)
@@ -466,9 +472,9 @@ func newLoadtestMerge() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "merge A.json B.json...",
 		Short: "Merge the reports of several load generators",
-		Long: `merge makes one report of those of several generators that called the same target at the same time with the same schedule: calls and rates are summed,
-latencies merged exactly. If only one generator has injected faults, its phases apply to all, and so does its SLO if the others have none.
-The generators are aligned by the clocks of their machines.`,
+		Long: `merge combines the reports of several load generators that called the same target at the same time, with the same schedule. Call counts and
+rates are summed, and latencies are merged exactly. If only one generator injected faults, its phases apply to all reports. Its SLO also applies
+if the other generators have none. The reports are aligned using the clocks of the generators' machines.`,
 		Example: `  pyro-cluster loadtest merge generator1.json generator2.json --json both.json --html both.html`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) < 2 {
@@ -493,8 +499,8 @@ The generators are aligned by the clocks of their machines.`,
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&f.json, "json", "", "write the merged report to this `file`")
-	flags.StringVar(&f.csv, "csv", "", "write its intervals to this `file`")
+	flags.StringVar(&f.json, "json", "", "write the merged report as JSON to this `file`")
+	flags.StringVar(&f.csv, "csv", "", "write the merged results of each interval to this CSV `file`")
 	flags.StringVar(&f.html, "html", "", "write an HTML report with plots to this `file`")
 	flags.StringVar(&f.junit, "junit", "", "write the verdicts as JUnit test cases to this `file`")
 	return without(cmd, append(securityFlags, "ns", "output", "timeout")...)

@@ -25,16 +25,19 @@ func newLoadtestCapacity(g *globals) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "capacity [SCRIPT.py] [TARGET]",
 		Short: "Find the highest rate that meets an SLO, with and without faults",
-		Long: `capacity searches for the highest rate at which --slo holds: first without faults, then with those of --fault. Targets, workloads, faults and
-scenario files are those of "loadtest run".
+		Long: `capacity searches for the highest rate that meets --slo: first without faults, then with the faults given in --fault. Targets, workloads,
+faults and scenario files work as in "loadtest run".
 
-Each trial is an open-loop run of --duration. The search doubles the rate until the SLO is missed, bisects, and repeats the two final rates to
-rule out noise. Expect 10 to 20 trials for each search. It overloads the target on purpose: protect a shared deployment with --max-rate.
+Each trial is an open-loop run that lasts for --duration. The search doubles the rate until the SLO is missed, bisects, and repeats the two final
+rates to rule out noise. Expect 10 to 20 trials for each search. The search overloads the target on purpose, so use --max-rate to protect a shared
+deployment.
 
---overload 4 adds trials at up to four times the capacity. The report plots the calls answered in time, within the SLO's latency limit or else
---timeout, against the calls offered. Set --callers to the highest rate times --timeout, or calls queue in the generator.
+--overload 4 adds trials at up to four times the capacity. The report then plots the calls answered in time against the calls offered. "In time"
+means within the SLO's latency limit, or within --timeout if the SLO has no such limit. Set --callers to the highest rate times --timeout;
+otherwise calls queue up in the load generator.
 
-Unless the SLO limits errors, errors<1% is added. The report says if the generator, not the target, was the bottleneck.
+If the SLO does not limit errors, the condition errors<1% is added. The report tells you if the bottleneck was the load generator rather than the
+target.
 
 The exit code is 1 if no rate meets the SLO, or if any trial gets a wrong answer, fails a check, or loses or duplicates calls.`,
 		Example: `  pyro-cluster loadtest capacity --spawn nodes=3,replicas=3 --slo 'p99<50ms,lost=0' --fault kill:replica@2s+2s,every=5s --html capacity.html
@@ -51,7 +54,7 @@ The exit code is 1 if no rate meets the SLO, or if any trial gets a wrong answer
 	flags.DurationVar(&f.Duration, "duration", f.Duration, "length of each trial, without the warm-up")
 	flags.IntVar(&f.maxRate, "max-rate", 0, "highest `rate` to try, in calls per second (default: no limit)")
 	flags.StringVar(&f.precision, "precision", fmt.Sprintf("%g%%", 100*loadtest.DefaultPrecision), "stop when a failing rate is within this `percentage` of a passing one")
-	flags.Float64Var(&f.overload, "overload", 0, "after the search, go on to this `multiple` of the capacity, at most 10")
+	flags.Float64Var(&f.overload, "overload", 0, "after the search, run more trials at up to this `multiple` of the capacity (at most 10)")
 	return cmd
 }
 

@@ -22,13 +22,13 @@ func newLoadtestCompare(g *globals) *cobra.Command {
 		Long: `compare compares B with A, phase by phase, and exits with 1 if B has a regression.
 
 Give three or more runs for each side, separated by "vs". A difference then counts only if it exceeds the variation between runs (a t-test at
-the 1% level). With one run for each side, the whole histograms are tested at the 1% level, and a difference must exceed a
-margin: 10% for rate and p50, and 25% for p99. Errors are compared by the pooled counts of each side's runs.
+the 1% level). With one run for each side, the whole histograms are tested at the 1% level, and a difference must also exceed a
+margin: 10% for rate and p50, and 25% for p99. To compare errors, the command pools the error counts of each side's runs.
 
-A figure is "same" only if the runs show that it is close. If they vary too much to tell, it is "inconclusive". A p99 of fewer
-than 400 calls is "not judged", unless it clearly differs. Both fail with --strict.
+A metric is reported as "same" only if the runs show that the two sides are close. If the runs vary too much to tell, it is "inconclusive". A p99
+based on fewer than 400 calls is "not judged", unless it clearly differs. With --strict, "inconclusive" and "not judged" count as failures.
 
-B is also worse if it alone was cut short, as by a crash. No figure of such a run counts as the same.`,
+B also counts as worse if it was cut short, for example by a crash, and A was not. A metric from a run that was cut short is never reported as "same".`,
 		Example: `  pyro-cluster loadtest compare old-*.json vs new-*.json
   pyro-cluster loadtest compare yesterday.json today.json`,
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -46,7 +46,7 @@ B is also worse if it alone was cut short, as by a crash. No figure of such a ru
 			return g.compare(cmd.OutOrStdout(), reports[:len(a)], reports[len(a):], strict)
 		},
 	}
-	cmd.Flags().BoolVar(&strict, "strict", false, "also exit with 1 if a figure is inconclusive or could not be compared")
+	cmd.Flags().BoolVar(&strict, "strict", false, "also exit with 1 if a metric is inconclusive or could not be compared")
 	return without(cmd, append(securityFlags, "ns", "timeout")...)
 }
 

@@ -20,9 +20,9 @@ func newLoadtestCounter(g *globals) *cobra.Command {
 		},
 	}
 	flags := cmd.Flags()
-	flags.IntVar(&opts.Port, "port", 0, "TCP port on 127.0.0.1; 0 picks one")
-	flags.StringVar(&opts.Advertise, "advertise", "", "`host:port` under which clients reach it, if not that")
-	flags.BoolVar(&opts.Primary, "primary", false, "one replica runs the calls, and the others get its state")
-	flags.IntVar(&opts.PaddingBytes, "padding", 0, "`bytes` that are added to the state")
+	flags.IntVar(&opts.Port, "port", 0, "TCP port on 127.0.0.1; 0 picks a free port")
+	flags.StringVar(&opts.Advertise, "advertise", "", "`host:port` at which clients reach the server, if it differs from the listening address")
+	flags.BoolVar(&opts.Primary, "primary", false, "use primary mode: one replica runs the calls, and the others get its state")
+	flags.IntVar(&opts.PaddingBytes, "padding", 0, "`bytes` of padding to add to the state")
 	return without(cmd, append(securityFlags, "output", "timeout")...)
 }

@@ -36,14 +36,14 @@ func newLoadtestServe(g *globals) *cobra.Command {
 		Long: `serve runs a test server. It joins an object group, so that "loadtest run PYRONAME:GROUP" calls it, and shuts down gracefully on SIGTERM.
 Start one for each replica.
 
-With --ledger it appends the id of every call to a file before it runs the call. A run can then count duplicated and lost calls, even if
-servers are killed. Restart a server with the same file.
+With --ledger, the server appends the id of every call to a file before it runs the call. A load test can then count duplicated and lost calls,
+even if servers are killed. When you restart a server, give it the same file.
 
-With --replicated it serves a replica of a counter whose state holds the ledger, for "loadtest run PYRONAME:GROUP --replicated".
+With --replicated, it serves one replica of a counter that keeps the ledger in its state. Test the counter with "loadtest run PYRONAME:GROUP --replicated".
 
---tls-ca enables TLS to the nodes. With --tls-cert and --tls-key it also serves TLS.
+--tls-ca enables TLS for connections to the nodes. With --tls-cert and --tls-key, the server also serves its own clients over TLS.
 
-With --http-port it serves the health checks /livez and /readyz. It is ready once it has joined the group.`,
+With --http-port, it serves the health checks /livez and /readyz. The server is ready once it has joined the group.`,
 		Example: `  pyro-cluster loadtest serve --group loadtest --ns n1:9090,n2:9090,n3:9090 --host 10.0.0.5 --ledger /var/tmp/ledger
   pyro-cluster loadtest serve --alone --port 7000`,
 		Args: exactly(),
@@ -60,13 +60,13 @@ With --http-port it serves the health checks /livez and /readyz. It is ready onc
 	flags.StringVar(&f.opts.Group, "group", "", "object `group` to join")
 	flags.Var(&enum{&f.mode, []string{"active", "primary"}}, "replicated", "serve a replicated counter in this mode")
 	flags.BoolVar(&f.alone, "alone", false, "serve without a name server")
-	flags.StringVar(&f.opts.Member, "member", "", "`id` in the group; a restart with the same id replaces the old member (default: a new one)")
+	flags.StringVar(&f.opts.Member, "member", "", "member `id` in the group; a restart with the same id replaces the old member (default: a new one)")
 	flags.StringVar(&f.opts.Host, "host", "localhost", "`host` to bind and to advertise")
-	flags.IntVar(&f.opts.Port, "port", 0, "TCP port; 0 picks one")
-	flags.StringVar(&f.opts.Advertise, "advertise", "", "`host[:port]` under which clients reach it, if not --host")
-	flags.StringVar(&f.opts.Ledger, "ledger", "", "`file` for the ids of calls")
-	flags.StringSliceVar(&f.opts.Ledgers, "ledgers", nil, "`files` of all members of the group, if they run on this machine: with --answers, they serve as an outcome table")
-	flags.StringVar(&f.opts.Answers, "answers", "", "`directory` for the reply cache, which servers on one machine share: calls run once (loadtest run --contract once)")
+	flags.IntVar(&f.opts.Port, "port", 0, "TCP port; 0 picks a free port")
+	flags.StringVar(&f.opts.Advertise, "advertise", "", "`host[:port]` at which clients reach the server, if it differs from --host")
+	flags.StringVar(&f.opts.Ledger, "ledger", "", "append the id of every call to this `file`")
+	flags.StringSliceVar(&f.opts.Ledgers, "ledgers", nil, "ledger `files` of all group members, if they all run on this machine; with --answers, the server looks up the outcome of other members' calls in them")
+	flags.StringVar(&f.opts.Answers, "answers", "", "`directory` for the reply cache, shared by the servers on one machine, so that each call runs only once (for \"loadtest run --contract once\")")
 	flags.IntVar(&f.httpPort, "http-port", 0, "TCP port for /livez and /readyz; 0 turns it off")
 	return without(cmd, "output", "timeout")
 }

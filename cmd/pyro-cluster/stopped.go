@@ -57,10 +57,15 @@ func newFsck(g *globals) *cobra.Command {
 	return without(&cobra.Command{
 		Use:   "fsck DIR",
 		Short: "Check the data directory of a stopped node",
-		Long: `fsck reads all of a node's data directory, and makes the checks that the node makes when it starts.  It never changes anything.
+		Long: `fsck reads a node's entire data directory, and runs the same checks as the node does at startup.  It never changes anything.
 
-Exit codes: 0 the data is sound; 1 it could not be checked, since the node runs, for instance; 4 there is no data of a node; 5 a newer version wrote it; 6 it is
-damaged, and the error says what to do.`,
+Exit codes:
+
+  0  the data is intact
+  1  the data could not be checked, for example because the node is running
+  4  the directory does not contain a node's data
+  5  the data was written by a newer version
+  6  the data is damaged; the error message says what to do`,
 		Example: "  pyro-cluster fsck /var/lib/pyro-cluster",
 		Args:    exactly("DIR"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -101,11 +106,11 @@ func newRecover(g *globals) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "recover DIR [DIR...]",
 		Short: "Start a new cluster from a stopped node's data, after quorum loss",
-		Long: `recover is for a cluster that has permanently lost its quorum, disks included. It turns the data directory of a
-stopped node into that of the first node of a new cluster. The old data is kept in a subdirectory.
+		Long: `recover is for a cluster that has permanently lost its quorum, disks included. It converts the data directory of a
+stopped node, so that this node becomes the first node of a new cluster. The old data is kept in a subdirectory.
 
-Given the directories of several nodes, it takes the one with the latest log entry, and leaves the others alone.
---dry-run says which, and what would be lost.`,
+If you give the directories of several nodes, recover uses the one with the latest log entry, and leaves the others unchanged.
+--dry-run shows which directory it would use, and what would be lost.`,
 		Example: `  pyro-cluster recover /var/lib/pyro-cluster --dry-run
   pyro-cluster recover /var/lib/pyro-cluster`,
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -134,7 +139,7 @@ Given the directories of several nodes, it takes the one with the latest log ent
 			return err
 		},
 	}
-	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "change nothing, and say what would be lost")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "show what would be lost, without changing anything")
 	return without(cmd, "ns", "timeout")
 }
 

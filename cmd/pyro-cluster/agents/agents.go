@@ -58,17 +58,18 @@ type Program struct {
 }
 
 // Long is the help of "agent".
-const Long = `agent sends programs to other machines, where they do their work, and move on by themselves with what they have found out.
+const Long = `agent sends programs to other machines.  These programs, called agents, do their work there and then move on by themselves, taking their
+results with them.
 
-An agent is a WebAssembly module.  It reaches nothing of its host but the objects that its signer allows it to call.  If a host dies, the agent goes
-on elsewhere with the state that it saved last.  See docs/agents.md.`
+An agent is a WebAssembly module.  It cannot access anything on its host except the objects that its signer allows it to call.  If a host
+crashes, the agent resumes on another host from its last saved state.  See docs/agents.md.`
 
 // Commands returns the commands below "agent".
 func Commands(p Program) []*cobra.Command {
 	return []*cobra.Command{
 		p.host(), p.keygen(), p.sign(), p.send(), p.list(), p.where(), p.call(),
-		p.takeBack("recall", "Take an agent back, with its state", `recall ends an agent after its visit, and prints its state, which stays for a day.`, agents.Client.Recall),
-		p.takeBack("end", "End an agent at once", `end stops an agent wherever it is, prints the state that it saved last, and forgets the agent.`, agents.Client.End),
+		p.takeBack("recall", "End an agent after its current visit, and print its state", `recall ends an agent once it has finished its current visit to a host, and prints its state.  The state is kept for a day.`, agents.Client.Recall),
+		p.takeBack("end", "End an agent immediately", `end stops an agent wherever it is, prints its last saved state, and deletes the agent.`, agents.Client.End),
 		p.run(),
 	}
 }
@@ -77,8 +78,8 @@ func (p Program) keygen() *cobra.Command {
 	return p.Without(&cobra.Command{
 		Use:   "keygen NAME",
 		Short: "Generate a key for signing agents",
-		Long: `keygen writes a private key to NAME.key, and to NAME.pub the line by which hosts know it.  Add that line to the file that hosts read ("agent host
---signers").  Whoever has the private key can send agents in this name.`,
+		Long: `keygen writes a private key to NAME.key, and the public key, as one line, to NAME.pub.  Add that line to the file that you pass to
+"agent host --signers".  Anyone who has the private key can send agents under this name.`,
 		Example: "  pyro-cluster agent keygen joe",
 		Args:    p.Exactly("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -119,8 +120,8 @@ type signing struct {
 }
 
 func (s *signing) add(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&s.key, "key", "", "`file` with the private key of \"agent keygen\"")
-	cmd.Flags().StringSliceVar(&s.may, "may", nil, "what the agent may do: `call:NAME.METHOD,...`; a star stands for any text")
+	cmd.Flags().StringVar(&s.key, "key", "", "`file` with a private key from \"agent keygen\"")
+	cmd.Flags().StringSliceVar(&s.may, "may", nil, "permissions of the agent, as `call:NAME.METHOD,...`; * matches any text")
 }
 
 // read returns a signed module.
@@ -155,9 +156,9 @@ func (p Program) sign() *cobra.Command {
 	var out string
 	cmd := &cobra.Command{
 		Use:   "sign MODULE",
-		Short: "Sign a module for programs that send it",
-		Long: `sign writes a module with a signature, which also says what the agent may do.  Any program can send that file to a host, without the key: it calls
-the method send of the host with the bytes.`,
+		Short: "Sign a module, so that other programs can send it",
+		Long: `sign writes a signed copy of a module.  The signature includes the agent's permissions.  Any program can then send the signed file to a
+host without having the key, by passing the file's contents to the host's send method.`,
 		Example: "  pyro-cluster agent sign counter.wasm --key joe.key --may 'call:stock.*' --out counter.signed.wasm",
 		Args:    p.Exactly("MODULE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -172,7 +173,7 @@ the method send of the host with the bytes.`,
 		},
 	}
 	s.add(cmd)
-	cmd.Flags().StringVar(&out, "out", "", "`file` for the signed module")
+	cmd.Flags().StringVar(&out, "out", "", "write the signed module to this `file`")
 	return p.Without(cmd, "ns", "output", "timeout")
 }
 
@@ -182,7 +183,7 @@ func (p Program) send() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "send MODULE --to HOST",
 		Short: "Send an agent to a host",
-		Long:  `send signs a module, unless it is signed, and starts an agent with it at a host.  It prints the id of the agent.`,
+		Long:  `send signs a module, unless it is already signed, and starts it as an agent on a host.  It prints the agent's id.`,
 		Example: `  GOOS=wasip1 GOARCH=wasm go build -o counter.wasm ./counter
   pyro-cluster agent send counter.wasm --to PYRONAME:site.a --key joe.key --may 'call:stock.*' --state '{"Left": ["site.b"]}'`,
 		Args: p.Exactly("MODULE"),
@@ -209,7 +210,7 @@ func (p Program) send() *cobra.Command {
 	}
 	s.add(cmd)
 	cmd.Flags().StringVar(&to, "to", "", "`name` of the host")
-	cmd.Flags().StringVar(&state, "state", "", "what the agent begins with, as `JSON`")
+	cmd.Flags().StringVar(&state, "state", "", "initial state of the agent, as `JSON`")
 	cmd.Flags().StringVar(&id, "id", "", "`id` of the agent (default: a new one)")
 	return cmd
 }
@@ -228,7 +229,7 @@ func (p Program) ask(cmd *cobra.Command, f func(ctx context.Context, c agents.Cl
 func (p Program) list() *cobra.Command {
 	return &cobra.Command{
 		Use:     "list",
-		Short:   "List the agents, and where they are",
+		Short:   "List the agents and their locations",
 		Example: "  pyro-cluster agent list",
 		Args:    p.Exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -253,7 +254,7 @@ func (p Program) table(w io.Writer, all ...agents.Agent) {
 func (p Program) where() *cobra.Command {
 	return &cobra.Command{
 		Use:     "where AGENT",
-		Short:   "Show where an agent is, and what it does",
+		Short:   "Show the location and status of an agent",
 		Example: "  pyro-cluster agent where k3jx2a6p7qrs",
 		Args:    p.Exactly("AGENT"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -272,7 +273,7 @@ func (p Program) call() *cobra.Command {
 	return &cobra.Command{
 		Use:     "call AGENT METHOD [ARG...]",
 		Short:   "Call a method of an agent",
-		Long:    `call waits until the agent takes calls, and prints its answer.  Arguments are JSON, or else text.`,
+		Long:    `call waits until the agent accepts calls, calls the method, and prints the result.  Arguments that are not valid JSON are sent as strings.`,
 		Example: "  pyro-cluster agent call k3jx2a6p7qrs total",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) < 2 {

@@ -31,11 +31,11 @@ func (p Program) host() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "host NAME --signers FILE",
 		Short: "Run agents that others send to this machine",
-		Long: `host takes agents from those whose keys are in the file of --signers, and runs them until it is stopped.  Then other hosts take its agents.
-If the nodes require a secret, the host requires one too, and has the nodes verify it.
+		Long: `host accepts agents that are signed with a key listed in the --signers file, and runs them.  When the host is stopped, other hosts take
+over its agents.  If the nodes require a secret, the host also requires one from its clients, and asks the nodes to verify it.
 
-The agents run in a process of their own, which leaves the processors to others if an agent computes for long.  A limit that an agent exceeds ends it, and
-"agent where" says which.`,
+The agents run in a separate process, which yields the CPU to other processes if an agent computes for a long time.  An agent that exceeds a
+limit is terminated, and "agent where" shows which limit it exceeded.`,
 		Example: `  pyro-cluster agent host site.a --signers signers.txt
   pyro-cluster agent host site.b --signers signers.txt --host 10.0.0.7 --port 7080 --may 'call:stock.*'`,
 		Args: p.Exactly("NAME"),
@@ -58,17 +58,17 @@ The agents run in a process of their own, which leaves the processors to others 
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&signers, "signers", "", "`file` with a line for each of those who may send agents")
-	flags.StringSliceVar(&opts.May, "may", nil, "what agents may do here at most: `call:NAME.METHOD,...` (default: what their signers allow)")
+	flags.StringVar(&signers, "signers", "", "`file` with the public keys of everyone who may send agents, one per line")
+	flags.StringSliceVar(&opts.May, "may", nil, "restrict agents on this host to these permissions: `call:NAME.METHOD,...` (default: whatever their signers allow)")
 	flags.StringVar(&host, "host", "localhost", "`host` to bind and advertise")
-	flags.IntVar(&port, "port", 0, "TCP port; 0 picks one")
-	flags.StringVar(&clientCA, "tls-client-ca", "", "admit only clients with certificates of the CAs in this PEM `file`")
-	flags.DurationVar(&opts.TTL, "ttl", 5*time.Second, "how long agents wait after the death of this host until others take them")
-	flags.IntVar(&memory, "max-memory", 64, "`MiB` of memory for each agent that runs")
-	flags.DurationVar(&opts.Time, "max-time", 10*time.Second, "how long an agent may compute in one visit")
-	flags.IntVar(&opts.Calls, "max-calls", 1000, "`number` of calls that an agent may make in one visit")
-	flags.IntVar(&opts.Visits, "max-visits", 200, "`number` of visits that the agents of one signer may begin in a second")
-	flags.IntVar(&opts.PerSigner, "max-agents", 1000, "`number` of agents that are taken from one signer")
+	flags.IntVar(&port, "port", 0, "TCP port; 0 picks a free port")
+	flags.StringVar(&clientCA, "tls-client-ca", "", "accept only clients whose certificate is signed by a CA in this PEM `file`")
+	flags.DurationVar(&opts.TTL, "ttl", 5*time.Second, "if this host crashes, how long other hosts wait before they take over its agents")
+	flags.IntVar(&memory, "max-memory", 64, "memory limit for each running agent, in `MiB`")
+	flags.DurationVar(&opts.Time, "max-time", 10*time.Second, "maximum CPU time of an agent per visit")
+	flags.IntVar(&opts.Calls, "max-calls", 1000, "maximum `number` of calls that an agent can make per visit")
+	flags.IntVar(&opts.Visits, "max-visits", 200, "maximum `number` of visits per second by the agents of one signer")
+	flags.IntVar(&opts.PerSigner, "max-agents", 1000, "maximum `number` of agents accepted from one signer")
 	return p.Without(cmd, "output")
 }
 

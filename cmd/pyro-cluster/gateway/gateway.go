@@ -33,11 +33,11 @@ type Flags struct {
 
 // Add adds the flags to a command.
 func (f *Flags) Add(flags *pflag.FlagSet) {
-	flags.StringVar(&f.expose, "gateway-expose", gateway.DefaultExpose, "`expression` for the beginning of the names that can be called by HTTP; '' means all names (default "+gateway.DefaultExpose+")")
+	flags.StringVar(&f.expose, "gateway-expose", gateway.DefaultExpose, "expose objects over HTTP if the start of their name matches this regular `expression`; '' exposes all names (default "+gateway.DefaultExpose+")")
 	flags.Lookup("gateway-expose").DefValue = "" // the help would double its backslash
-	flags.StringVar(&f.keyFile, "gateway-key-file", "", "`file` with the key that HTTP clients have to send; of several lines each is a key")
-	flags.StringSliceVar(&f.origins, "gateway-cors", nil, "web sites whose pages may call objects, `https://host,...`; '*' means all sites")
-	flags.DurationVar(&f.timeout, "gateway-timeout", time.Minute, "timeout of a call through the gateway")
+	flags.StringVar(&f.keyFile, "gateway-key-file", "", "`file` with one key per line; HTTP clients must send one of these keys")
+	flags.StringSliceVar(&f.origins, "gateway-cors", nil, "origins whose web pages may call objects (CORS), as `https://host,...`; '*' allows all origins")
+	flags.DurationVar(&f.timeout, "gateway-timeout", time.Minute, "timeout for each call through the gateway")
 }
 
 // Options validates the flags and converts them.
@@ -84,9 +84,10 @@ func New(p Program) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "gateway",
 		Short: "Serve the HTTP gateway for any name server",
-		Long: `gateway serves the HTTP gateway that every node has on its HTTP port, for the names of the name server in --ns.  That can be a stock one (pyro5-ns).
+		Long: `gateway runs a standalone copy of the HTTP gateway that every node serves on its HTTP port.  It looks up objects in the name server given
+by --ns, which can also be a stock Pyro5 name server (pyro5-ns).
 
-It has the addresses of Pyro5's own gateway (pyro5-httpgateway).  See docs/gateway.md.`,
+The URLs are the same as in Pyro5's own gateway (pyro5-httpgateway).  See docs/gateway.md.`,
 		Example: `  pyro-cluster gateway --ns localhost:9090 --gateway-expose 'http\.|bank'
   curl 'http://localhost:8080/pyro/bank/balance?account=irmen'`,
 		Args: p.Exactly(),
@@ -101,7 +102,7 @@ It has the addresses of Pyro5's own gateway (pyro5-httpgateway).  See docs/gatew
 		},
 	}
 	cmd.Flags().StringVar(&address, "listen", "localhost:8080", "`host:port` to listen on")
-	cmd.Flags().IntVar(&maxCrashes, "max-crashes", 0, "give a call up after this `number` of members have died while they had it (default: no limit)")
+	cmd.Flags().IntVar(&maxCrashes, "max-crashes", 0, "stop retrying a call after this `number` of servers have crashed while running it (default: no limit)")
 	f.Add(cmd.Flags())
 	return cmd
 }

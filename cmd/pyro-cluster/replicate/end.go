@@ -21,13 +21,14 @@ func (p Program) newEnd() *cobra.Command {
 	var file string
 	cmd := &cobra.Command{
 		Use:   "end NAME",
-		Short: "Remove a replicated object, or make its stock servers separate objects again",
-		Long: `For an object of pc.serve, end saves the state to a new file, and then removes the object.  Its running servers become unready.  A newly started
-server creates the object anew, and "replicate load" gives it the state in the file.
+		Short: "Remove a replicated object; stock servers become separate objects again",
+		Long: `If pc.serve serves the object, end saves the state to a new file and then removes the object.  Servers that are still running become unready.
+A newly started server creates the object again, and you can then restore the saved state with "replicate load".
 
-For stock servers, end leaves the latest state with the members, and forgets the object.  It refuses if no member keeps the state, as when none runs
-or the class has the instance mode "session".  The name then stands for what is registered under it, if anything is.  --force suspends the object,
-saves its state to a file, and then ends it.  In primary mode the members that answer get that state too.
+If stock servers serve the object, end stops replicating it and leaves the latest state on the members.  From then on, NAME resolves to
+whatever is registered under that name, if anything.  The command refuses if no member would keep the state, for example because none is running
+or the class has the instance mode "session".  With --force, it suspends the object, saves the state to a file, and then ends the object.  In
+primary mode, the members that respond also get that state.
 
 ` + fileHelp,
 		Example: "  pyro-cluster replicate end bank\n  pyro-cluster replicate end bank --force --file bank.state",
@@ -71,8 +72,8 @@ saves its state to a file, and then ends it.  In primary mode the members that a
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&force, "force", false, "end an object of stock servers even if no member keeps the state, and save that to a file")
-	cmd.Flags().StringVar(&file, "file", "", "new `file` for the state (default NAME-TIME.state)")
+	cmd.Flags().BoolVar(&force, "force", false, "for stock servers: save the state to a file, and end the object even if no member would keep the state")
+	cmd.Flags().StringVar(&file, "file", "", "save the state to this `file`, which must not exist (default NAME-TIME.state)")
 	return cmd
 }
 

@@ -48,17 +48,20 @@ func New(p Program) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "replicate NAME [URI...]",
 		Short: "Operate replicated objects, or make one from stock Pyro5 servers",
-		Long: `The subcommands inspect, export and end the replicated objects of pc.serve and of stock servers.  See docs/replicated-operations.md.
+		Long: `The subcommands inspect, export and remove replicated objects, whether they are served by pc.serve or by stock Pyro5 servers.  See
+docs/replicated-operations.md.
 
-With a NAME, replicate combines several servers of the same class into one object.  Clients call PYRONAME:NAME.  While one member lives the object
-works, and a member that returns gets the latest state.  The servers and the clients are ordinary Pyro5 programs.  The class needs two methods,
-named by --state: one that returns its state as plain data, and one that takes it.  See docs/stock-replicas.md.
+With a NAME, replicate combines several servers of the same class into one object, which clients call as PYRONAME:NAME.  The object is
+available as long as one member is alive, and a member that comes back gets the latest state.  The servers and the clients are ordinary Pyro5
+programs.  The class needs two methods, which you name in --state: one returns the state as plain data, and the other sets it.  See
+docs/stock-replicas.md.
 
-With --mode primary, which is recommended, one member runs each call and the nodes commit the resulting state.  With --mode active every member
-runs every call, so the class must be deterministic: no clock, random numbers or files.
+With --mode primary, which is recommended, one member runs each call and the nodes commit the resulting state.  With --mode active, every member
+runs every call, so the class must be deterministic: it must not use the clock, random numbers or files.
 
-Listed members must have the same state, unless --from says whose state to use.  A --group uses the state of its first member.  The command returns when
-the members are in sync.  A second replicate with the same NAME changes the members, and with --mode the mode.`,
+If you list the members by URI, they must all have the same state, unless --from names the member whose state to use.  With --group, the object
+starts with the state of the group's first member.  The command returns when the members are in sync.  To change the members later, run
+replicate again with the same NAME.  To change the mode, run it again with --mode.`,
 		Example: `  pyro-cluster replicate bank --mode primary --state get_state,set_state PYRO:bank@h1:7000 PYRO:bank@h2:7000 PYRO:bank@h3:7000
   pyro-cluster replicate bank --mode primary --state get_state,set_state --group banks
   pyro-cluster replicate bank --mode active
@@ -95,9 +98,9 @@ the members are in sync.  A second replicate with the same NAME changes the memb
 			return p.status(cmd, method, args[0], string(definition))
 		},
 	}
-	cmd.Flags().StringSliceVar(&state, "state", nil, "`GET,SET`: the methods that return the state and set it")
-	cmd.Flags().StringSliceVar(&d.Read, "read", nil, "`methods` that change nothing: one member runs them")
-	cmd.Flags().StringVar((*string)(&d.Mode), "mode", "", "`mode` of replication: primary or active (default: active for a new object, else the present mode)")
+	cmd.Flags().StringSliceVar(&state, "state", nil, "`GET,SET`: the method that returns the state, and the method that sets it")
+	cmd.Flags().StringSliceVar(&d.Read, "read", nil, "read-only `methods`, which run on only one member")
+	cmd.Flags().StringVar((*string)(&d.Mode), "mode", "", "replication `mode`: primary or active (default: active for a new object, otherwise the current mode)")
 	cmd.Flags().StringVar(&d.Group, "group", "", "object `group` whose servers are the members")
 	cmd.Flags().StringVar(&d.From, "from", "", "`URI` of the member whose state a new object starts with")
 	cmd.AddCommand(&cobra.Command{

@@ -66,14 +66,16 @@ func (p Program) state(cmd *cobra.Command, name string) (s *savedState, err erro
 	return s, nil
 }
 
-const fileHelp = `In Python, marshal.load(file) returns the state, and a second marshal.load the calls that it lacks, as a list of Pyro messages.`
+const fileHelp = `To read the file in Python, call marshal.load(file) twice.  The first call returns the state.  The second returns a list of Pyro messages: the
+calls that have not been applied to that state.`
 
 func (p Program) newState() *cobra.Command {
 	var file string
 	cmd := &cobra.Command{
-		Use:     "state NAME",
-		Short:   "Print the state of a replicated object, or export it to a file",
-		Long:    "state prints the latest state as JSON, in which that of pc.serve is a pickle in base64.  --file writes it with its exact types.\n" + fileHelp,
+		Use:   "state NAME",
+		Short: "Print the state of a replicated object, or export it to a file",
+		Long: "state prints the latest state as JSON.  The state of a pc.serve object appears as a base64-encoded pickle.\n" +
+			"--file writes the state to a file instead, and preserves its exact types.\n\n" + fileHelp,
 		Example: "  pyro-cluster replicate state bank\n  pyro-cluster replicate state bank --file bank.state",
 		Args:    p.Exactly("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -103,7 +105,7 @@ func (p Program) newState() *cobra.Command {
 			return p.PrintValue(cmd, value)
 		},
 	}
-	cmd.Flags().StringVar(&file, "file", "", "new `file` for the state")
+	cmd.Flags().StringVar(&file, "file", "", "write the state to this `file`, which must not exist")
 	return cmd
 }
 
@@ -112,9 +114,12 @@ func (p Program) newLoad() *cobra.Command {
 	var backup string
 	cmd := &cobra.Command{
 		Use:   "load NAME FILE",
-		Short: "Replace the state of a replicated object by that in a file",
-		Long: `load reads a file of "replicate state --file" or "replicate end".  The object must exist, and have a member in sync that accepts
-the state.  load first saves the present state to a file.  Stop the clients before: what they write during the load is in neither state.`,
+		Short: "Replace the state of a replicated object with the state in a file",
+		Long: `load reads a file written by "replicate state --file" or "replicate end".  The object must exist, and it must have a member that is in
+sync and accepts the new state.
+
+The command first saves the current state to a backup file.  Stop the clients before you run it: anything that they write during the load ends
+up neither in the backup file nor in the new state.`,
 		Example: "  pyro-cluster replicate load bank bank.state",
 		Args:    p.Exactly("NAME", "FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -149,8 +154,8 @@ the state.  load first saves the present state to a file.  Stop the clients befo
 			return p.status(cmd, "load", name, data, discard)
 		},
 	}
-	cmd.Flags().StringVar(&backup, "backup", "", "new `file` for the present state (default NAME-replaced-TIME.state)")
-	cmd.Flags().BoolVar(&discard, "discard-calls", false, "load the state even if the file also has calls that it lacks")
+	cmd.Flags().StringVar(&backup, "backup", "", "save the current state to this `file`, which must not exist (default NAME-replaced-TIME.state)")
+	cmd.Flags().BoolVar(&discard, "discard-calls", false, "load the state even if the file contains calls that have not been applied to it")
 	return cmd
 }
 
@@ -158,7 +163,7 @@ func (p Program) newSave() *cobra.Command {
 	return &cobra.Command{
 		Use:   "save NAME",
 		Short: "Write a checkpoint of a replicated object to its log now",
-		Long: "save writes a checkpoint, so that no earlier call is replayed.  Do that before you deploy a new version of a class in active mode.\n" +
+		Long: "save writes a checkpoint, so that earlier calls are not replayed.  In active mode, run it before you deploy a new version of the class.\n" +
 			"To export the state to a file, use \"replicate state --file\".",
 		Example: "  pyro-cluster replicate save bank",
 		Args:    p.Exactly("NAME"),
@@ -170,7 +175,7 @@ func (p Program) newSkip() *cobra.Command {
 	return &cobra.Command{
 		Use:     "skip NAME",
 		Short:   "Drop the call that blocks a replicated object",
-		Long:    "skip drops the call that keeps the others waiting.  Its client gets an error, and the members are resynced without it.",
+		Long:    "skip drops the call that is blocking all other calls.  Its caller gets an error, and the members are resynced without that call.",
 		Example: "  pyro-cluster replicate skip bank",
 		Args:    p.Exactly("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -188,10 +193,11 @@ func (p Program) newResume() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "resume NAME",
 		Short: "Start a replicated object after a restore",
-		Long: `resume starts a suspended object, and sets its members to the saved state.  Make sure first that no other cluster uses them.  It returns when
-a member is in sync, or after --timeout if members are still loading the state.
+		Long: `resume starts a suspended object, and resets its members to the saved state.  First make sure that no other cluster is using those members.
+The command returns when a member is in sync, or after --timeout if the members are still loading the state.
 
-If the backup lacks the state, the object takes that of a server that has kept running.  Newly started servers of pc.serve need --allow-empty.`,
+If the backup does not contain the state, the object takes the state from a server that has kept running.  If all its pc.serve servers are newly
+started, you need --allow-empty.`,
 		Example: "  pyro-cluster replicate resume bank",
 		Args:    p.Exactly("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -201,7 +207,7 @@ If the backup lacks the state, the object takes that of a server that has kept r
 			return p.status(cmd, "resume", args[0])
 		},
 	}
-	cmd.Flags().BoolVar(&allowEmpty, "allow-empty", false, "start with an initial object if neither the backup nor a server has the state")
+	cmd.Flags().BoolVar(&allowEmpty, "allow-empty", false, "start from the initial object if neither the backup nor a server has the state")
 	return cmd
 }
 

@@ -19,10 +19,11 @@ import (
 )
 
 // Long describes the commands together.
-const Long = `acl says who may do what: look up, register and remove names, call methods, publish, subscribe, hold locks, administer the cluster.
+const Long = `acl manages the access control list (ACL), which determines who may look up, register and remove names, call methods, publish, subscribe,
+hold locks, and administer the cluster.
 
-The rules are kept by the cluster and hold on all nodes.  Without any, everybody may do everything, but only programs on a node's own machine may
-administer the cluster.  docs/rights.md has examples.`
+The cluster stores the rules, and they apply on all nodes.  If there are no rules, everybody may do everything, except that only programs running
+on a node's own machine may administer the cluster.  See docs/rights.md for examples.`
 
 // Program holds the dependencies that the main program supplies.
 type Program struct {
@@ -45,7 +46,7 @@ func (p Program) set() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "set FILE",
 		Short: "Replace the ACL with the rules in a file",
-		Long:  `set replaces the rules of the cluster by those in a file, or on standard input if FILE is "-".  It requires the admin permission.  Rules that would take it from the caller are refused, so that nobody can lock out everybody.`,
+		Long:  `set replaces the cluster's rules with the rules in FILE, or on standard input if FILE is "-".  It requires the admin permission.  To prevent a lockout, the cluster rejects rules that would take this permission away from the caller.`,
 		Example: `  pyro-cluster acl test rules.yaml --as joe --do call:bank.deposit
   pyro-cluster acl set rules.yaml
   pyro-cluster acl set --default`,
@@ -74,8 +75,8 @@ func (p Program) set() *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&standard, "default", false, "restore the default permissions, which apply without any rules")
-	cmd.Flags().Uint64Var(&revision, "revision", 0, "refuse if the rules have changed since this `revision`, which list prints; 0 skips the check")
+	cmd.Flags().BoolVar(&standard, "default", false, "restore the default permissions, which apply when there are no rules")
+	cmd.Flags().Uint64Var(&revision, "revision", 0, "fail if the rules have changed since this `revision`, as printed by \"acl list\"; 0 skips the check")
 	return cmd
 }
 
@@ -158,9 +159,9 @@ type question struct {
 }
 
 func (q *question) add(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&q.do, "do", "", "what is to be done: `ACTION:NAME`, such as call:bank.deposit or publish:prices.eu, or admin")
-	cmd.Flags().StringVar(&q.who, "as", "", "`name` of the caller: that of a certificate, secret or token; empty for one without")
-	cmd.Flags().BoolVar(&q.local, "local", false, "the caller is on a node's own machine")
+	cmd.Flags().StringVar(&q.do, "do", "", "action to check: `ACTION:NAME`, such as call:bank.deposit or publish:prices.eu, or admin")
+	cmd.Flags().StringVar(&q.who, "as", "", "`name` of the caller, as in its certificate, secret or token; empty for an anonymous caller")
+	cmd.Flags().BoolVar(&q.local, "local", false, "assume that the caller runs on a node's own machine")
 }
 
 func (p Program) test() *cobra.Command {
@@ -168,7 +169,8 @@ func (p Program) test() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "test FILE --do ACTION:NAME",
 		Short: "Test the rules in a file, without a cluster",
-		Long:  `test needs no cluster.  It prints the rule that decides.  The exit code is 0 if the action is allowed, and 5 if it is refused.`,
+		Long: `test checks an action against the rules in FILE, and prints the rule that allows or denies it.  It does not need a cluster.  The exit
+code is 0 if the action is allowed, and 5 if it is denied.`,
 		Example: `  pyro-cluster acl test rules.yaml --as joe --do call:bank.deposit
   pyro-cluster acl test rules.yaml --local --do admin`,
 		Args: p.Exactly("FILE"),
@@ -189,8 +191,8 @@ func (p Program) explain() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "explain --do ACTION:NAME",
 		Short: "Show whether the ACL allows an action, and which rule decides",
-		Long: `explain asks about the caller that --as names, or about this program if there is neither --as nor --local: the answer says who the cluster takes it
-for.  The exit code is 0 if the action is allowed, and 5 if it is refused.`,
+		Long: `explain checks an action against the cluster's ACL, for the caller named by --as.  If you give neither --as nor --local, it checks your own
+permissions, and shows the identity that the cluster sees for you.  The exit code is 0 if the action is allowed, and 5 if it is denied.`,
 		Example: `  pyro-cluster acl explain --do admin
   pyro-cluster acl explain --as joe --do call:bank.deposit`,
 		Args: p.Exactly(),

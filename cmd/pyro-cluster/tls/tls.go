@@ -44,18 +44,18 @@ func Commands(p Program) []*cobra.Command {
 }
 
 // Help describes the group of commands.
-const Help = `tls makes the certificates of a cluster.  DIR has the CA, which signs them: whoever has its key, ca.key, can make certificates for everybody.
-So keep DIR on a machine that is no server, and copy to the others only what they need: ca.pem, and their own certificate and key.
+const Help = `tls creates the certificates of a cluster.  DIR holds the CA that signs them.  Anyone who has the CA's key, ca.key, can issue a certificate
+for any identity.  So keep DIR on a machine that is not a server, and copy only what each machine needs: ca.pem, and its own certificate and key.
 
-Programs read files that change again, without a restart.  docs/security.md says which flags and settings take the files.`
+Programs reload these files when they change, without a restart.  See docs/security.md for the flags and settings that take the files.`
 
 func (p Program) init() *cobra.Command {
 	name, days := "", 0
 	cmd := &cobra.Command{
 		Use:   "init DIR",
 		Short: "Create the CA of a cluster",
-		Long: `init creates a CA in DIR: its certificate ca.pem, which is public, and its key ca.key, which must not leave DIR. It
-overwrites nothing.`,
+		Long: `init creates a CA in DIR: its certificate ca.pem, which is public, and its key ca.key, which must not leave DIR. The
+command never overwrites a file.`,
 		Example: "  pyro-cluster tls init pki\n  pyro-cluster tls issue pki --for node n1.example.org n2.example.org n3.example.org",
 		Args:    p.Exactly("DIR"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -74,7 +74,7 @@ overwrites nothing.`,
 		},
 	}
 	cmd.Flags().StringVar(&name, "name", "pyro-cluster authority", "`name` of the CA")
-	cmd.Flags().IntVar(&days, "days", 3650, "`number` of days for which it is valid")
+	cmd.Flags().IntVar(&days, "days", 3650, "`number` of days for which the CA is valid")
 	return cmd
 }
 
@@ -102,15 +102,15 @@ func (p Program) issue() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "issue DIR NAME...",
 		Short: "Issue certificates for clients, servers or nodes",
-		Long: `issue makes a certificate, DIR/NAME.pem, and its key, DIR/NAME.key, for each NAME.  With --replace it does so for
-a NAME that has a certificate already: for other hosts, or another key.  "tls renew" is for certificates that expire soon.
+		Long: `issue creates a certificate, DIR/NAME.pem, and its key, DIR/NAME.key, for each NAME.  If a NAME already has a certificate, use --replace to
+reissue it with different hosts or a new key.  To extend a certificate that expires soon, use "tls renew".
 
-  --for client   for programs that only call.  NAME is the name by which servers know them
-  --for server   for programs that serve objects, and may call, too
-  --for node     for nodes.  Whoever has such a certificate can add a machine to the cluster
+  --for client   for programs that only make calls.  Servers identify them as NAME
+  --for server   for programs that serve objects, and may also make calls
+  --for node     for nodes.  Anyone who has such a certificate can add a machine to the cluster
 
-Clients refuse a server that they reach under another name than its certificate has.  Those are NAME, if that is a host name or an IP address, the ones
-of --host, and localhost.`,
+A client rejects a server if the name that it connects to is not in the server's certificate.  The certificate covers localhost, the names in
+--host, and NAME itself if it is a host name or an IP address.`,
 		Example: `  pyro-cluster tls issue pki --for node n1.example.org n2.example.org n3.example.org
   pyro-cluster tls issue pki --for server bank --host bank.example.org,10.0.0.7
   pyro-cluster tls issue pki joe guido`,
@@ -141,10 +141,10 @@ of --host, and localhost.`,
 	}
 	flags := cmd.Flags()
 	flags.Var(p.Choice(&f.use, forClient, forServer, forNode), "for", "what the certificates are for")
-	flags.StringSliceVar(&f.hosts, "host", nil, "further host names and IP `addresses` under which the server or node is reached; *.example.org means all hosts there")
-	flags.StringArrayVar(&f.uris, "node-uri", []string{p.NodeURI}, "`URI` that makes it a certificate of a node: the --node-uri of the nodes.  Repeatable")
-	flags.IntVar(&f.days, "days", 365, "`number` of days for which they are valid")
-	flags.BoolVar(&f.replace, "replace", false, "replace certificates and keys of the same names")
+	flags.StringSliceVar(&f.hosts, "host", nil, "additional host names and IP `addresses` of the server or node; *.example.org covers all hosts in that domain")
+	flags.StringArrayVar(&f.uris, "node-uri", []string{p.NodeURI}, "`URI` that marks a node certificate, which must match the nodes' --node-uri; may be repeated")
+	flags.IntVar(&f.days, "days", 365, "`number` of days for which the certificates are valid")
+	flags.BoolVar(&f.replace, "replace", false, "replace existing certificates and keys with the same names")
 	return cmd
 }
 
@@ -182,9 +182,9 @@ func (p Program) renew() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "renew DIR [NAME...]",
 		Short: "Renew certificates, by default those that expire soon",
-		Long: `renew replaces certificates by new ones with the same names.  Without a NAME it does so with all that have less than a third of their time left, the CA's own included: run it once a week.
+		Long: `renew replaces certificates with new ones that have the same names.  Without a NAME, it renews every certificate that has less than a third of its lifetime left, including the CA's own.  Run it once a week.
 
-The keys stay as they are.  So only DIR/NAME.pem is to be copied to where it is used, and the key need not be in DIR.  For other keys, see "tls issue --replace".`,
+The keys do not change, so you only need to copy DIR/NAME.pem to the machine that uses it, and the certificate's key does not have to be in DIR.  To change a key, use "tls issue --replace".`,
 		Example: "  pyro-cluster tls renew pki\n  pyro-cluster tls renew pki joe --days 30",
 		Args: func(cmd *cobra.Command, args []string) error {
 			return p.Exactly("DIR")(cmd, args[:min(len(args), 1)])
@@ -225,7 +225,7 @@ The keys stay as they are.  So only DIR/NAME.pem is to be copied to where it is 
 			return err
 		},
 	}
-	cmd.Flags().IntVar(&days, "days", 0, "`number` of days for which they are valid (default as long as the old ones were)")
+	cmd.Flags().IntVar(&days, "days", 0, "`number` of days for which the new certificates are valid (default: the same as the old ones)")
 	return cmd
 }
 
@@ -242,9 +242,9 @@ func endingSoon(d *authority.Dir) (names []string, err error) {
 func (p Program) list() *cobra.Command {
 	return &cobra.Command{
 		Use:   "list DIR",
-		Short: "List certificates and their expiry",
-		Long: `list shows the certificates in DIR that its CA has signed.  STATE is "ends soon" when less than a third of a certificate's time is left; then
-"tls renew" renews it.`,
+		Short: "List certificates and their expiry dates",
+		Long: `list shows the certificates in DIR that are signed by its CA.  STATE is "ends soon" if a certificate has less than a third of its lifetime
+left.  "tls renew" renews such certificates.`,
 		Example: "  pyro-cluster tls list pki\n  pyro-cluster tls list pki -o json",
 		Args:    p.Exactly("DIR"),
 		RunE: func(cmd *cobra.Command, args []string) error {

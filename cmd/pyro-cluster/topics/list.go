@@ -23,9 +23,13 @@ func (p Program) list() *cobra.Command {
 	return &cobra.Command{
 		Use:     "topics",
 		Aliases: []string{"list"},
-		Short:   "List durable topics, and what is subscribed to and published",
-		Long: `topics asks one node.  STREAMS are subscribers of that node, CALLBACKS those of the whole cluster, NODES the other nodes that have streams, PUBLISHED the
-events that the node got for the topic since its start, or all that a durable topic ever had.`,
+		Short:   "List durable topics, and topics with subscribers or published events",
+		Long: `topics lists the topics as one node sees them.  The columns are:
+
+  STREAMS    subscribers connected to that node
+  CALLBACKS  callback subscribers in the whole cluster
+  NODES      other nodes that have stream subscribers
+  PUBLISHED  events that the node has received for the topic since it started; for a durable topic, all events ever published`,
 		Example: `  pyro-cluster events topics
   pyro-cluster events topics --ns n2:9090 -o json`,
 		Args: p.Exactly(),

@@ -28,15 +28,15 @@ func (p Program) pub() *cobra.Command {
 		Use:     "pub TOPIC MESSAGE...|-",
 		Aliases: []string{"publish"},
 		Short:   "Publish an event for each message, or for each line of standard input",
-		Long: `pub publishes one event for each MESSAGE; with - one for each line of standard input.  It exits when a node has them all, or a quorum if the topic is durable.
+		Long: `pub publishes one event for each MESSAGE.  If MESSAGE is "-", it publishes one event for each line of standard input.  It exits when a node has received all the events or, for a durable topic, when a quorum has stored them.
 
-A message that is JSON is sent as that value (5, true, null, [1,2], {"a":1}, "5"), and any other as text; --string sends all as text.  Blank lines are skipped, except with --string.
+A message that is valid JSON is sent as that value (5, true, null, [1,2], {"a":1}, "5"), and any other message as a string.  --string sends every message as a string.  Blank lines are skipped, except with --string.
 
-With - the command outlasts an outage.  While no node is reachable, it warns, stops reading, and keeps the lines in order.  If it cannot tell whether a line has arrived, it does not send that line again: it names the line, continues, and fails at the end of the input.
+When it reads standard input, the command survives an outage.  While no node is reachable, it prints a warning and stops reading, and the lines stay in order.  If it cannot tell whether a line has arrived, it does not resend the line: it reports the line, continues, and exits with an error at the end of the input.
 
-The command stops at a line that the nodes refuse, for example because the ACL denies the topic.  If some nodes refuse the secret or the certificate and the others are down, it stops after 30 s.  A --timeout on the command line also stops it when a publication takes that long, but does not limit the whole input.
+The command stops if the nodes reject a line, for example because the ACL denies the topic.  If some nodes reject the secret or the certificate and the others are down, it stops after 30 s.  If you give --timeout on the command line, it also stops when publishing a single line takes that long.  The timeout does not apply to the input as a whole.
 
-With --id a durable topic takes the event once, however often the command is repeated.  With --delay the consumer groups of a durable topic get it that much later.`,
+With --id, a durable topic stores the event only once, however often you repeat the command.  --delay postpones delivery to the consumer groups of a durable topic.`,
 		Example: `  pyro-cluster events pub news "hello, world"
   pyro-cluster events pub prices.stock.eur '{"symbol": "ABC", "price": 12.5}'
   pyro-cluster events pub orders '{"book": 17}' --id order-4711 --key book-17
@@ -67,10 +67,10 @@ With --id a durable topic takes the event once, however often the command is rep
 		},
 	}
 	flags := cmd.Flags()
-	flags.BoolVar(&f.allText, "string", false, "send all messages as text")
-	flags.StringVar(&f.id, "id", "", "idempotency `key`: a durable topic ignores an event whose id it has seen")
-	flags.StringVar(&f.key, "key", "", "`key` that says what the events are about, for a durable topic")
-	flags.StringVar(&delay, "delay", "0", "`time` after which consumer groups get the events, such as 90s or 7d, for a durable topic")
+	flags.BoolVar(&f.allText, "string", false, "send every message as a string, even if it is valid JSON")
+	flags.StringVar(&f.id, "id", "", "idempotency `key`: a durable topic ignores an event whose id it has already seen")
+	flags.StringVar(&f.key, "key", "", "`key` that identifies what the events are about (durable topics only)")
+	flags.StringVar(&delay, "delay", "0", "delay delivery to consumer groups by this `time`, such as 90s or 7d (durable topics only)")
 	return p.WithoutOutput(cmd)
 }
 

@@ -23,12 +23,13 @@ func (p Program) requeue() *cobra.Command {
 	var durable, id string
 	cmd := &cobra.Command{
 		Use:   "requeue TOPIC --durable GROUP",
-		Short: "Give a consumer group its dead letters back",
-		Long: `requeue gives the jobs of TOPIC that are dead letters now back to the consumer group in which they failed, and to no other.  Each comes
-once, with its message, id and key, and with fresh attempts.  The letters stay in the dead-letter topic.  It is safe to interrupt the command,
-and to run it again.
+		Short: "Send dead letters back to their consumer group for a retry",
+		Long: `requeue sends the current dead letters of TOPIC back to the consumer group in which they failed.  Other groups do not receive them.  Each
+job is requeued once, with its original message, id and key, and its count of delivery attempts is reset.  The dead letters also stay in the
+dead-letter topic.  It is safe to interrupt the command and to run it again.
 
-Letters that releases before 0.6 have written need --id, because somebody may have published them again.  --timeout applies only to connecting.`,
+Dead letters written by releases before 0.6 are requeued only with --id, because somebody may already have republished them.  --timeout applies
+only to connecting.`,
 		Example: `  pyro-cluster events requeue orders --durable billing
   pyro-cluster events requeue orders --durable billing --id order-4711`,
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -68,7 +69,7 @@ Letters that releases before 0.6 have written need --id, because somebody may ha
 		},
 	}
 	cmd.Flags().StringVar(&durable, "durable", "", "`name` of the consumer group")
-	cmd.Flags().StringVar(&id, "id", "", "requeue only the job or the letter with this `id`")
+	cmd.Flags().StringVar(&id, "id", "", "requeue only the job or dead letter with this `id`")
 	return cmd
 }
 

@@ -33,14 +33,15 @@ func (p Program) sub() *cobra.Command {
 		Use:     "sub PATTERN...",
 		Aliases: []string{"subscribe"},
 		Short:   "Print events until interrupted",
-		Long: `sub prints the events of topics: time, topic and message, or with -o json one object a line.
+		Long: `sub prints the time, topic and message of each event on the matching topics.  With -o json, it prints one JSON object per line.  If its node
+fails, sub continues on another node from --ns.
 
-A PATTERN is a topic, in which the token * stands for any one token and > at the end for one or more: prices.*.eur, prices.>.  With --regex it is a
-regular expression, matched at the beginning of topics.  Case makes no difference.  $cluster.name and $cluster.member have what happens to
-names, groups and nodes.  When its node dies, sub goes on with another one of --ns.
+A PATTERN is a topic name that may contain wildcards: * matches any one token, and a final > matches one or more, as in 'prices.*.eur' and
+'prices.>'.  With --regex, a PATTERN is a regular expression that is matched at the start of the topic name.  Matching is case-insensitive.  The
+topics $cluster.name and $cluster.member report changes to names, groups and nodes.
 
-With --durable it prints the events of one durable topic that nobody who subscribed with that name has printed yet, and acknowledges each when it is
-printed.  Subscribers with the same name form a consumer group, and share the events.
+With --durable NAME, sub reads one durable topic.  It prints the events that no subscriber with that name has printed yet, and acknowledges each
+event after printing it.  Subscribers with the same name form a consumer group, and share the events.
 
 Lost events are reported on standard error.  --timeout applies only to connecting.`,
 		Example: `  pyro-cluster events sub news 'prices.>'
@@ -76,10 +77,10 @@ Lost events are reported on standard error.  --timeout applies only to connectin
 	flags := cmd.Flags()
 	flags.BoolVar(&f.regex, "regex", false, "patterns are regular expressions")
 	flags.IntVar(&f.count, "count", 0, "exit after this `number` of events; 0 means never")
-	flags.Var(p.Choice(&f.policy, "drop-oldest", "drop-new", "block", "disconnect"), "policy", "what happens when the queue is full")
+	flags.Var(p.Choice(&f.policy, "drop-oldest", "drop-new", "block", "disconnect"), "policy", "what to do when the queue is full")
 	flags.IntVar(&f.queue, "queue", events.DefaultQueue, "`number` of events that a node buffers for a slow subscriber")
 	flags.StringVar(&f.durable, "durable", "", "`name` of a durable subscription")
-	flags.StringVar(&f.from, "from", "", "`place` where a new durable subscription begins: first, last, an offset, a time, or an age such as 2h (default the next event)")
+	flags.StringVar(&f.from, "from", "", "`place` where a new durable subscription starts: first, last, an offset, a time, or an age such as 2h (default: the next event)")
 	return cmd
 }
 
@@ -192,8 +193,9 @@ func (p Program) replay() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "replay TOPIC",
 		Short: "Print the stored events of a durable topic",
-		Long: `replay prints the events that a durable topic has, and ends.  Nothing is acknowledged, and no subscription is needed.  With --latest it prints the last
-event of each key, and none without a key.  A dead letter is followed by its id, the id of its job, the attempts and the last error.
+		Long: `replay prints the events stored in a durable topic, and exits.  It does not acknowledge them, and does not need a subscription.  With
+--latest, it prints only the last event for each key, and skips events without a key.  For a dead letter, it also prints the letter's id, the
+job's id, the number of delivery attempts and the last error.
 --timeout applies only to connecting.`,
 		Example: `  pyro-cluster events replay orders --from 2h
   pyro-cluster events replay temperatures --latest
@@ -238,8 +240,8 @@ event of each key, and none without a key.  A dead letter is followed by its id,
 			})
 		},
 	}
-	cmd.Flags().StringVar(&from, "from", "first", "`place` to begin: first, last, an offset, a time, or an age such as 2h")
-	cmd.Flags().BoolVar(&latest, "latest", false, "only the last event of each key")
+	cmd.Flags().StringVar(&from, "from", "first", "`place` to start from: first, last, an offset, a time, or an age such as 2h")
+	cmd.Flags().BoolVar(&latest, "latest", false, "print only the last event for each key")
 	return cmd
 }
 

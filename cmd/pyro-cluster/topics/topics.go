@@ -55,10 +55,12 @@ func Commands(p Program) []*cobra.Command {
 }
 
 // Help is the help of "events".
-const Help = `events publishes events to topics and shows those that others publish.  Each node has an event server; what is published at one is heard at all.
+const Help = `events publishes events to topics, and prints the events that others publish.  Every node runs an event server, and an event published on one
+node reaches the subscribers on all nodes.
 
-An event is delivered at most once, to those who subscribe at that time, unless its topic was created: then a quorum of the nodes has it on disk
-before "pub" returns, and subscriptions with a name get it until they have acknowledged it.  See docs/events.md.`
+By default, an event is delivered at most once, and only to clients that are subscribed at that moment.  "events create" makes a topic durable.
+A quorum of the nodes then has each event on disk before "pub" returns, and the event is delivered to each durable (named) subscription until it
+is acknowledged.  See docs/events.md.`
 
 func seeHelp(cmd *cobra.Command) string { return fmt.Sprintf(`see "%s --help"`, cmd.CommandPath()) }
 
@@ -69,7 +71,7 @@ func (p Program) create() *cobra.Command {
 		Use:   "create TOPIC",
 		Short: "Make a topic durable, or change its retention",
 		Long: `create makes a topic durable: from then on every node stores all its events. When a retention limit is exceeded, the
-oldest events are dropped. For a topic that is already durable, it sets new limits.`,
+oldest events are dropped. If the topic is already durable, the command sets new limits.`,
 		Example: `  pyro-cluster events create orders --keep 7d --max-bytes 10GiB
   pyro-cluster events create temperatures --max-events 1000`,
 		Args: p.Exactly("TOPIC"),
@@ -94,9 +96,9 @@ oldest events are dropped. For a topic that is already durable, it sets new limi
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&keep, "keep", "0", "retention `age` of events, such as 7d; 0 means forever")
-	flags.StringVar(&maxBytes, "max-bytes", "0", "`size` that the topic may have on the disk of each node, such as 10GiB; 0 means any")
-	flags.Int64Var(&maxEvents, "max-events", 0, "`number` of events that are kept; 0 means all")
+	flags.StringVar(&keep, "keep", "0", "maximum `age` of the stored events, such as 7d; 0 keeps them forever")
+	flags.StringVar(&maxBytes, "max-bytes", "0", "maximum `size` of the topic on each node's disk, such as 10GiB; 0 means no limit")
+	flags.Int64Var(&maxEvents, "max-events", 0, "maximum `number` of stored events; 0 means no limit")
 	return cmd
 }
 
@@ -155,9 +157,13 @@ func (p Program) info() *cobra.Command {
 	return &cobra.Command{
 		Use:   "info TOPIC",
 		Short: "Show the offsets and subscriptions of a durable topic",
-		Long: `info shows the oldest and the newest offset, the retention limits, and for each durable subscription how many events
-are PENDING, that is, due and not yet acknowledged, how many are WAITING for their time or a retry, and how many are
-DEAD letters. Subscriptions that are stuck or have lost events are listed with their PROBLEM.`,
+		Long: `info shows a topic's oldest and newest offsets and its retention limits. For each durable subscription, it shows three counts:
+
+  PENDING  events that are due and not yet acknowledged
+  WAITING  events that are delayed or waiting for a retry
+  DEAD     dead letters
+
+Subscriptions that are stuck or have lost events are listed with their PROBLEM.`,
 		Example: `  pyro-cluster events info orders
   pyro-cluster events info orders -o json`,
 		Args: p.Exactly("TOPIC"),
@@ -231,8 +237,8 @@ func (p Program) purge() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "purge TOPIC --before PLACE",
 		Short: "Drop the oldest events of a durable topic",
-		Long: `purge drops the events before a PLACE: an offset, a time, or "last", which leaves the newest event.  Subscriptions do not get them any
-more.  An offset beyond the end of the topic is refused; --before 0s drops all events.`,
+		Long: `purge drops the events before PLACE, which is an offset, a time, or "last" to keep only the newest event.  Subscriptions no longer
+receive the dropped events.  An offset beyond the end of the topic is an error.  To drop all events, use --before 0s.`,
 		Example: `  pyro-cluster events purge orders --before 120000
   pyro-cluster events purge orders --before 30d`,
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -255,7 +261,7 @@ more.  An offset beyond the end of the topic is refused; --before 0s drops all e
 			})
 		},
 	}
-	cmd.Flags().StringVar(&before, "before", "", "`place`: an offset, a time such as 2026-01-31T12:00:00Z, an age such as 30d, or last")
+	cmd.Flags().StringVar(&before, "before", "", "drop the events before this `place`: an offset, a time such as 2026-01-31T12:00:00Z, an age such as 30d, or last")
 	return cmd
 }
 
@@ -265,8 +271,8 @@ func (p Program) remove() *cobra.Command {
 		Use:     "remove TOPIC",
 		Aliases: []string{"delete"},
 		Short:   "Remove a durable topic with all its events, or a durable subscription",
-		Long: `remove removes a durable topic with its events and subscriptions.  What is published to it from then on reaches those who subscribe at that time.  With
---durable it removes only that subscription.`,
+		Long: `remove deletes a durable topic, including its events and subscriptions.  Events published to the topic afterwards reach only the clients
+that are subscribed at that moment.  With --durable, the command removes only the named subscription.`,
 		Example: `  pyro-cluster events remove orders --durable billing
   pyro-cluster events remove orders`,
 		Args: func(cmd *cobra.Command, args []string) error {
