@@ -111,6 +111,15 @@ func (s service) hasSoundMember() bool {
 	return false
 }
 
+// hung finds a service that has stopped answering.  An attempt is unanswered if it was refused, or was
+// answered after its deadline.  The service is hung in any of these cases:
+//
+//   - It has not answered any call in time for minTrouble seconds, and at least minBad attempts were
+//     unanswered in that time.
+//   - One call has blocked every replica of a Go object for maxSilent seconds.
+//   - It has not answered any call for maxSilent seconds, and at least minPiledUp calls without a
+//     deadline are open.  The oldest has run for maxSilent seconds, and for hungFactor times the
+//     service's mean duration.
 func (s service) hung() string {
 	silent, blocked := math.Inf(1), math.Inf(1) // seconds, the minimum over the members
 	var unanswered, open, oldest float64
@@ -173,6 +182,9 @@ func (s service) hasCalmedDown() bool {
 	return true
 }
 
+// overloaded finds a service that has left attempts unanswered for minTrouble seconds.  They must be at
+// least the share maxUnanswered of its recent attempts, and at least minBad in number.  An overload can
+// come in waves, so the verdict lasts until hasCalmedDown, which takes about 5 s after a steady overload.
 func (s service) overloaded() string {
 	if !s.isTroubleLasting() || s.hasResumed() || s.hasCalmedDown() || s.hasSoundMember() {
 		return ""

@@ -109,6 +109,9 @@ func (r *record) beginSlot(now time.Time) {
 
 // findFault reports whether the subject has begun to fail.  If so, first is the index of the oldest
 // slot that shows the fault.
+//
+// More than half of the recent outcomes must be failures, and at least minFailures of them.  They must
+// also be worse than the baseline, unless the subject is a consumer group that fails throughout.
 func (r *record) findFault() (first int, isFailing bool) {
 	var recent Counts
 	for i, s := range slices.Backward(r.slots) {
@@ -136,6 +139,7 @@ func (r *record) findFault() (first int, isFailing bool) {
 
 // failsThroughout reports whether the failures clearly outnumber the successes in the whole window.
 // Without the margin, a group in which a third of the attempts fail would be reported by chance.
+// The slots cover the last 48 s of activity, and the margin is minFailures.
 func (r *record) failsThroughout() bool {
 	var all Counts
 	for _, s := range r.slots {

@@ -20,6 +20,7 @@ const (
 	sameOccasion = 3 * time.Second
 
 	// A crash loop is over after quietFactor times its mean pause between deaths, within these bounds.
+	// A series of deaths that is not a loop yet is forgotten after a pause of maxQuiet.
 	quietFactor = 3
 	minQuiet    = 30 * time.Second
 	maxQuiet    = 2 * time.Minute
