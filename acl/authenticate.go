@@ -15,7 +15,6 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/auth"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/client/servertoken"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/notrun"
 	"github.com/pyro-cluster/pyro-cluster/internal/protocol/servedcall"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
@@ -156,7 +155,7 @@ func (a *authenticator) dismissIfUnchecked(ctx context.Context) error {
 		return nil
 	}
 	servedcall.Dismiss(ctx)
-	return &notrun.Error{Err: python.ConnectionClosedError.New("the cluster now requires a secret: connect again")}
+	return &servedcall.NotRunError{Err: python.ConnectionClosedError.New("the cluster now requires a secret: connect again")}
 }
 
 // withClient returns ctx with the client of its connection as the caller.  a may be nil.

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/servedname"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/servedcall"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -69,7 +69,7 @@ func (g *Guard) Intercept(object string) func(ctx context.Context, member string
 		if g == nil {
 			return run(ctx)
 		}
-		called := cmp.Or(servedname.From(ctx), object)
+		called := cmp.Or(servedcall.ObjectName(ctx), object)
 		if err := g.CheckCall(g.clients.Load().withClient(ctx), called, member); err != nil {
 			return cmp.Or(g.clients.Load().dismissIfUnchecked(ctx), err)
 		}

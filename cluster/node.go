@@ -18,7 +18,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/seqno"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callmeta"
 )
 
 // Node is a running node.  Its methods are safe for concurrent use.
@@ -53,7 +53,7 @@ type Node struct {
 	detector     *faultDetector
 	forward      *forwarder
 	reads        *reader
-	numbers      seqno.Source[string] // idempotency keys for commands that come without a session
+	numbers      callmeta.Sequencer[string] // idempotency keys for commands that come without a session
 	messenger    *messenger
 	health       *healthChecker
 	repairer     *segments.Repairer

@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/notrun"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/servedcall"
 )
 
 // cutOffAfter is the number of election timeouts without a leader after which a node considers itself
@@ -25,7 +25,7 @@ func (f *forwarder) refusal(ctx context.Context) error {
 	}
 	leader := f.watch.current().ID
 	if leader != "" && leader != f.self && f.members.raft.State() == raft.Follower {
-		if caller, _ := notrun.CallerOf(ctx); caller.NeedsLog {
+		if caller, _ := servedcall.CallerOf(ctx); caller.NeedsLog {
 			return f.stallRefusal(ctx)
 		}
 		return nil
@@ -35,7 +35,7 @@ func (f *forwarder) refusal(ctx context.Context) error {
 	}
 	// The whole cluster may lack a leader.  A client that does not retry is then better off waiting here.  And
 	// if clients had to connect anew after each refusal, their handshakes would keep the nodes from recovering.
-	caller, _ := notrun.CallerOf(ctx)
+	caller, _ := servedcall.CallerOf(ctx)
 	leaderless := f.timeWithoutLeader()
 	if caller.FailsOver && caller.KeepsConnection && leaderless >= cutOffAfter*f.timing.election {
 		return fmt.Errorf("%w: node %s has heard of none for %v", ErrNoLeader, f.self, leaderless.Round(time.Second))
@@ -50,7 +50,7 @@ func (f *forwarder) stallRefusal(ctx context.Context) error {
 	if stall == nil || f.leadership.isLeader() {
 		return nil
 	}
-	if _, isRemote := notrun.CallerOf(ctx); !isRemote {
+	if _, isRemote := servedcall.CallerOf(ctx); !isRemote {
 		return nil
 	}
 	return fmt.Errorf("%w: %w", ErrNoLeader, stall)

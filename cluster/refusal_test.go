@@ -6,11 +6,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/notrun"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/servedcall"
 )
 
-func callOf(t *testing.T, caller notrun.Caller) context.Context {
-	return context.WithValue(t.Context(), notrun.CallerKey{}, caller)
+func callOf(t *testing.T, caller servedcall.Caller) context.Context {
+	return context.WithValue(t.Context(), servedcall.CallerKey{}, caller)
 }
 
 func TestReplacedLeaderEndsItsTermWhileItsDiskHangs(t *testing.T) {
@@ -29,7 +29,7 @@ func TestReplacedLeaderEndsItsTermWhileItsDiskHangs(t *testing.T) {
 		case <-time.After(limit):
 			t.Fatal("the term goes on")
 		}
-		call := callOf(t, notrun.Caller{})
+		call := callOf(t, servedcall.Caller{})
 		if err := old.Refusal(call); !errors.Is(err, ErrNoLeader) {
 			t.Errorf("while the disk hangs: got %v, want %v", err, ErrNoLeader)
 		}
@@ -49,7 +49,7 @@ func TestOutageCostsNoClientItsConnection(t *testing.T) {
 		last := nodes[0]
 		nodes[1].Close()
 		nodes[2].Close()
-		multiplexed := callOf(t, notrun.Caller{KeepsConnection: true, FailsOver: true})
+		multiplexed := callOf(t, servedcall.Caller{KeepsConnection: true, FailsOver: true})
 
 		time.Sleep(2 * last.opts.timing.election)
 		if err := last.Refusal(multiplexed); err != nil {
@@ -61,8 +61,8 @@ func TestOutageCostsNoClientItsConnection(t *testing.T) {
 		}
 		for name, call := range map[string]context.Context{
 			"the node itself":             t.Context(),
-			"a plain connection":          callOf(t, notrun.Caller{FailsOver: true}),
-			"a client that never retries": callOf(t, notrun.Caller{KeepsConnection: true}),
+			"a plain connection":          callOf(t, servedcall.Caller{FailsOver: true}),
+			"a client that never retries": callOf(t, servedcall.Caller{KeepsConnection: true}),
 		} {
 			if err := last.Refusal(call); err != nil {
 				t.Errorf("%s: got %v, want no refusal", name, err)

@@ -6,7 +6,6 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/once"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callid"
 	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callmeta"
 )
 
@@ -118,7 +117,7 @@ func isUserAnnotation(id string) bool {
 	switch id {
 	case wire.AnnotationStream, wire.AnnotationContracts, wire.AnnotationNotExecuted, wire.AnnotationAbilities,
 		wire.AnnotationDrain, wire.AnnotationDeadline, wire.AnnotationPushback,
-		callid.Annotation, annotationForwarded, annotationTraceParent, annotationTraceState:
+		callmeta.IDAnnotation, annotationForwarded, annotationTraceParent, annotationTraceState:
 		return false
 	}
 	return len(id) == 4 && wire.IsASCII(id)

@@ -21,7 +21,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/once"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callid"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callmeta"
 	"github.com/pyro-cluster/pyro-cluster/internal/protocol/errcode"
 )
 
@@ -203,7 +203,7 @@ func (c *clientConn) connected(m wire.Message, validate func(any) error) error {
 	}
 	c.singleUse = c.proxy.opts.IsolateCalls && !m.HasAnnotation(wire.AnnotationNoSession)
 	c.mux, c.peerLimit = c.offersMux() && m.HasAbility(wire.AbilityMux), m.MaxBytes()
-	c.stableIDs = m.HasAnnotation(callid.Annotation)
+	c.stableIDs = m.HasAnnotation(callmeta.IDAnnotation)
 	c.goServer = m.HasAnnotation(wire.AnnotationMaxBytes)
 	isReplicated := c.goServer && c.members.methods.named("pc_set_state") != nil // Nodes of 0.7 send no PCFW.
 	c.isNode = strings.HasPrefix(c.object, "Pyro.") || isReplicated || m.HasAnnotation(annotationForwarded)

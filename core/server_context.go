@@ -9,9 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callid"
 	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callmeta"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/notrun"
 	"github.com/pyro-cluster/pyro-cluster/internal/protocol/servedcall"
 )
 
@@ -50,7 +48,7 @@ type servedCall struct {
 	mu       sync.Mutex // protects what follows; oneway calls and goroutines of a method may outlive the reply
 	reply    Annotations
 	answered bool
-	id       callid.ID       // see stableID
+	id       callmeta.ID     // see stableID
 	timed    context.Context // Context with the deadline; made on demand
 	expiry   *time.Timer     // ends timed at the deadline; may be nil
 	stop     context.CancelFunc
@@ -181,10 +179,10 @@ func (c *servedCall) Value(key any) any {
 	switch key.(type) {
 	case servedCallKey, annotatedKey:
 		return c
-	case callid.ContextKey:
+	case callmeta.IDKey:
 		return c.stableID()
-	case notrun.CallerKey:
-		return notrun.Caller{KeepsConnection: c.conn.wantsMux, FailsOver: c.conn.failsOver}
+	case servedcall.CallerKey:
+		return servedcall.Caller{KeepsConnection: c.conn.wantsMux, FailsOver: c.conn.failsOver}
 	case servedcall.OnewayKey:
 		return c.oneway
 	case servedcall.DialedAddrKey:

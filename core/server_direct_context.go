@@ -6,9 +6,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callid"
 	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callmeta"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/notrun"
 	"github.com/pyro-cluster/pyro-cluster/internal/protocol/servedcall"
 )
 
@@ -118,7 +116,7 @@ func (c *directCall) Value(key any) any {
 	switch key.(type) {
 	case servedCallKey:
 		return c.served()
-	case callid.ContextKey, batchIndexKey, notrun.CallerKey, servedcall.OnewayKey, servedcall.DialedAddrKey, servedcall.DismissKey:
+	case callmeta.IDKey, batchIndexKey, servedcall.CallerKey, servedcall.OnewayKey, servedcall.DialedAddrKey, servedcall.DismissKey:
 		return c.served().Value(key)
 	case callIDKey:
 		return c.conn.cache.Name(c.number)

@@ -16,7 +16,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/replycache"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callid"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callmeta"
 	"github.com/pyro-cluster/pyro-cluster/internal/protocol/errcode"
 )
 
@@ -207,9 +207,9 @@ func (dp *dispatcher) openForwarderLate(m wire.Message) (answered bool) {
 type Forwarded struct {
 	visitor *Visitor
 	request *relay.Request
-	id      callid.ID // stable id, from the client or this daemon; not included in request
-	reply   []byte    // encoded reply for the client
-	raised  bool      // the reply is an exception
+	id      callmeta.ID // stable id, from the client or this daemon; not included in request
+	reply   []byte      // encoded reply for the client
+	raised  bool        // the reply is an exception
 }
 
 // Object returns the id of the object that is called.  That is [Visitor].Object, unless the request
@@ -384,8 +384,8 @@ func (dp *dispatcher) forward(m wire.Message) (goesOn bool) {
 		call.observation.ends(CallNotExecuted)
 		return dp.conn.loseForwarded(call)
 	}
-	if m.HasAnnotation(callid.Annotation) || m.HasAnnotation(wire.AnnotationPushback) {
-		m.Annotations = relay.Without(m.Annotations, callid.Annotation, wire.AnnotationPushback)
+	if m.HasAnnotation(callmeta.IDAnnotation) || m.HasAnnotation(wire.AnnotationPushback) {
+		m.Annotations = relay.Without(m.Annotations, callmeta.IDAnnotation, wire.AnnotationPushback)
 	}
 	request, err := relay.Read(m, s, call.deadline)
 	if err != nil {

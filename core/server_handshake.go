@@ -15,9 +15,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/traceback"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callid"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callmeta"
 	"github.com/pyro-cluster/pyro-cluster/internal/protocol/errcode"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/notrun"
 	"github.com/pyro-cluster/pyro-cluster/internal/protocol/servedcall"
 )
 
@@ -165,7 +164,7 @@ func (c *serverConn) connectReply(call *servedCall, m wire.Message, s python.Ser
 	}
 	_, c.native = m.Annotation(wire.AnnotationAbilities)
 	c.caller.takesNotices = m.HasAbility(wire.AbilityDrainNotices) && c.Pyro4 == nil
-	c.failsOver = m.HasAnnotation(notrun.FailoverAnnotation)
+	c.failsOver = m.HasAnnotation(servedcall.FailoverAnnotation)
 	if !withMeta {
 		c.undecided = c.visitor(m, s, hello)
 		return response, call.takeReply(), nil
@@ -197,7 +196,7 @@ func (c *serverConn) connectReply(call *servedCall, m wire.Message, s python.Ser
 	}
 	// A pipe cannot strip call ids, so it offers them only if the server behind it accepts them.
 	if c.forwarder == nil || c.forwards.shared == nil || c.forwards.shared.stableIDs {
-		a[callid.Annotation] = []byte{}
+		a[callmeta.IDAnnotation] = []byte{}
 	}
 	// A router gets no pushback.  It copies multiplexed calls unchanged, so they may carry its
 	// client's request for pushback, which must be ignored here.

@@ -11,7 +11,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/protocol/errcode"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/notrun"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/servedcall"
 )
 
 func (dp *dispatcher) answerPing(m wire.Message) error {
@@ -100,7 +100,7 @@ func replyHeader(m *wire.Message, correlationID [16]byte) wire.Header {
 // then.  (A stock server does not even send a CommunicationError; here the client learns the
 // reason.) A SerializeError concerns only a value, so the connection stays.
 func (dp *dispatcher) replyError(call *servedCall, m wire.Message, s python.Serializer, err error, a Annotations) bool {
-	if refusal, ok := err.(*notrun.Error); ok {
+	if refusal, ok := err.(*servedcall.NotRunError); ok {
 		err, a = refusal.Err, notExecuted
 	}
 	unavailable, isUnavailable := errcode.AsUnavailable(err)

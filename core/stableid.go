@@ -6,7 +6,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/relay"
 	"github.com/pyro-cluster/pyro-cluster/core/once"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callid"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callmeta"
 )
 
 // StableCallID returns the id of the call that ctx belongs to, or "" outside of a served call.  It
@@ -16,7 +16,7 @@ import (
 //
 // Group proxies and nodes supply the id.  A call that a program repeats by itself gets a new one.
 func StableCallID(ctx context.Context) string {
-	id := callid.From(ctx)
+	id := callmeta.IDFrom(ctx)
 	if id.IsZero() {
 		return ""
 	}
@@ -45,8 +45,8 @@ func (c *batchedCall) Value(key any) any {
 // setAnnotations stores the request's annotations, and moves the stable id out of them.  Otherwise a
 // method that forwards its annotations would give its nested calls the same id.
 func (c *servedCall) setAnnotations(a Annotations) {
-	if id, ok := a[callid.Annotation]; ok {
-		delete(a, callid.Annotation)
+	if id, ok := a[callmeta.IDAnnotation]; ok {
+		delete(a, callmeta.IDAnnotation)
 		if c.info.Native {
 			c.id = relay.StableID(id, nil)
 		}
@@ -56,20 +56,20 @@ func (c *servedCall) setAnnotations(a Annotations) {
 
 // stableID returns the id that the client has supplied, or else makes one.  An id from a stock
 // client is ignored, because that client has only inherited it from a call that it is serving.
-func (c *servedCall) stableID() callid.ID {
+func (c *servedCall) stableID() callmeta.ID {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.id.IsZero() && c.info.Native {
 		c.id = relay.StableID(nil, c.info.Annotations[once.Annotation])
 	}
 	if c.id.IsZero() {
-		c.id = callid.New()
+		c.id = callmeta.NewID()
 	}
 	return c.id
 }
 
 // appendStableID appends an id to annotations, if the server takes it.
-func (c *clientConn) appendStableID(annotations []byte, id callid.ID) []byte {
+func (c *clientConn) appendStableID(annotations []byte, id callmeta.ID) []byte {
 	if !c.stableIDs {
 		return annotations
 	}

@@ -20,7 +20,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/client/leaderwrite"
 	"github.com/pyro-cluster/pyro-cluster/internal/client/nodelist"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/notrun"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/servedcall"
 	"github.com/pyro-cluster/pyro-cluster/internal/wait/backoff"
 	"github.com/pyro-cluster/pyro-cluster/internal/wait/deadline"
 )
@@ -110,7 +110,7 @@ func NewClient(nodes []string, opts ClientOptions) (*Client, error) {
 	}
 	c := &Client{opts: opts}
 	c.shared.opts = opts.Proxy
-	c.shared.opts.ConnectAnnotations = notrun.WithFailover(opts.Proxy.ConnectAnnotations)
+	c.shared.opts.ConnectAnnotations = servedcall.WithFailover(opts.Proxy.ConnectAnnotations)
 	c.shared.opts.SilenceTimeout = leaderKeepaliveTimeout
 	var uris []python.URI
 	for _, node := range nodes {

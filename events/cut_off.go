@@ -9,7 +9,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/protocol/errcode"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/notrun"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/servedcall"
 	"github.com/pyro-cluster/pyro-cluster/internal/wait/backoff"
 )
 
@@ -43,7 +43,7 @@ func (c *Client) avoidCutOff(ctx context.Context, call func(context.Context) err
 }
 
 func askIfCutOff(ctx context.Context) context.Context {
-	return core.WithAnnotation(ctx, notrun.CutOffAnnotation, nil)
+	return core.WithAnnotation(ctx, servedcall.CutOffAnnotation, nil)
 }
 
 // awaitHealthyNode searches in the background, so that silent nodes delay no further call.

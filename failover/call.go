@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callid"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/lostname"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callmeta"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/namerules"
 )
 
 // call is the state of one call across its attempts.
@@ -35,9 +35,9 @@ type call struct {
 	search      search   // state of the search for an idle member
 	late        *replica // the member of the current attempt if that has been counted as late, or nil
 	pause       time.Duration
-	id          callid.ID // stable id of all attempts; zero until an attempt is repeatable
-	number      Number    // idempotency key of all attempts
-	endNumber   func()    // releases number once the call will not be retried; nil if it has none
+	id          callmeta.ID // stable id of all attempts; zero until an attempt is repeatable
+	number      Number      // idempotency key of all attempts
+	endNumber   func()      // releases number once the call will not be retried; nil if it has none
 }
 
 // intercepted makes a call through Options.Intercept.
@@ -112,7 +112,7 @@ func (c *call) begin(ctx context.Context, now int64) error {
 		ctx, cancel = context.WithTimeoutCause(ctx, p.opts.ReachTimeout, ErrUnreachable)
 		defer cancel()
 	}
-	err := lostname.Await(ctx, func() error { return p.firstMembers(ctx) })
+	err := namerules.AwaitName(ctx, func() error { return p.firstMembers(ctx) })
 	switch {
 	case err == nil:
 		return nil
@@ -156,7 +156,7 @@ func (c *call) fail(ctx context.Context, err error) error {
 // deadlock if one of them runs only one call at a time.
 func (c *call) mayBeCycle(ctx context.Context, err error) bool {
 	ranOutOfTime := errors.Is(err, context.DeadlineExceeded) || classify(err).overloaded
-	isNested := ctx.Value(callid.ContextKey{}) != nil && c.req.kind != forward
+	isNested := ctx.Value(callmeta.IDKey{}) != nil && c.req.kind != forward
 	return ranOutOfTime && isNested && !c.p.callsNodes() // the nodes' services never call back
 }
 

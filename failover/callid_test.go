@@ -10,7 +10,6 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callid"
 	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callmeta"
 )
 
@@ -22,7 +21,7 @@ func (*identified) Own(ctx context.Context) string { return core.StableCallID(ct
 // Keyed fails unless the id is that of the idempotency key, from which a replica would derive it.
 func (*identified) Keyed(ctx context.Context) (string, error) {
 	id := core.StableCallID(ctx)
-	if key, _, _ := failover.NumberOf(core.CallInfoFrom(ctx)); id != callid.OfKey(key.Session, key.Sequence).String() {
+	if key, _, _ := failover.NumberOf(core.CallInfoFrom(ctx)); id != callmeta.IDOfKey(key.Session, key.Sequence).String() {
 		return "", python.ValueError.New("the id %s does not belong to the key %v", id, key)
 	}
 	return id, nil
@@ -54,9 +53,9 @@ func TestStableCallID(t *testing.T) {
 		t.Errorf("outside of a call: got %q", id)
 	}
 
-	given := callid.New()
+	given := callmeta.NewID()
 	withID := callmeta.WithStableID(t.Context(), given)
-	key := failover.Number{Session: callid.New(), Sequence: 1}
+	key := failover.Number{Session: callmeta.NewID(), Sequence: 1}
 	for _, uri := range []python.URI{direct, routeBy(t, failover.Static(direct)).URI("ids")} {
 		for _, opts := range []core.ProxyOptions{{}, {Compress: true}, {Serializer: "serpent"}} {
 			p := core.NewProxy(uri, opts)
@@ -70,7 +69,7 @@ func TestStableCallID(t *testing.T) {
 			if a, b := call(t.Context(), "own"), call(t.Context(), "own"); a == b || len(a) != 32 {
 				t.Errorf("%s: two calls without an id got %q and %q", uri, a, b)
 			}
-			if got, want := call(key.Context(t.Context()), "keyed"), callid.OfKey(key.Session, 1).String(); got != want {
+			if got, want := call(key.Context(t.Context()), "keyed"), callmeta.IDOfKey(key.Session, 1).String(); got != want {
 				t.Errorf("%s: a keyed call got %q, want %q", uri, got, want)
 			}
 			var ids []string

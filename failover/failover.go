@@ -13,7 +13,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/outcomes"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/notrun"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/servedcall"
 )
 
 // Options set up a [Proxy]; the zero value is useful.
@@ -210,7 +210,7 @@ func New(group string, r Resolver, opts Options) *Proxy {
 		opts.Proxy.ServerToken = signer.ServerToken
 	}
 	toMember := opts.Proxy
-	toMember.ConnectAnnotations = notrun.WithFailover(toMember.ConnectAnnotations)
+	toMember.ConnectAnnotations = servedcall.WithFailover(toMember.ConnectAnnotations)
 	return newProxy(group, r, opts, func(uri python.URI) endpoint { return newCoreEndpoint(uri, toMember) })
 }
 

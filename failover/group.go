@@ -12,7 +12,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/outcomes"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/lostname"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/namerules"
 )
 
 const (
@@ -191,7 +191,7 @@ func (p *Proxy) startFetch() *fetch {
 	started := p.backgroundLocked(fetchTimeout, func(ctx context.Context) {
 		g, err := p.members(ctx, outdated)
 		f.err = err
-		isAwaited := p.view.Load() == nil && lostname.Is(err) // needs no log: calls retry the lookup, and return its error
+		isAwaited := p.view.Load() == nil && namerules.MayReturn(err) // needs no log: calls retry the lookup, and return its error
 		if err != nil && !isAwaited && p.life.Err() == nil {
 			p.opts.Logger.LogAttrs(ctx, slog.LevelWarn, "members not renewed", slog.String("group", p.group), slog.Any("error", err))
 		}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callid"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callmeta"
 	"github.com/pyro-cluster/pyro-cluster/internal/protocol/errcode"
 )
 
@@ -35,7 +35,7 @@ func TestOnlyANestedCallThatRunsOutOfTimeMentionsCycles(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 				defer cancel()
 				if test.isNested {
-					ctx = context.WithValue(ctx, callid.ContextKey{}, callid.ID{1})
+					ctx = context.WithValue(ctx, callmeta.IDKey{}, callmeta.ID{1})
 				}
 				err := group.proxy(t, Options{}).Call(ctx, "transfer", nil)
 				if err == nil || strings.Contains(err.Error(), "in a cycle") != test.want {

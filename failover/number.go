@@ -7,7 +7,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/once"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/seqno"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callmeta"
 )
 
 // NumberAnnotation is the id of the annotation that carries a call's [Number].
@@ -15,7 +15,7 @@ const NumberAnnotation = once.Annotation
 
 // MaxUnderWay is how far the sequence numbers of a session may run ahead of its oldest call in
 // flight.  A server must remember at least that many results per session.
-const MaxUnderWay = seqno.Window
+const MaxUnderWay = callmeta.SequenceWindow
 
 // Number is the idempotency key of a call: it is unique, and the same in every retry.  A server
 // that remembers results by Number deduplicates retries, and so runs each call once (Raft thesis,
@@ -52,7 +52,7 @@ func (n Number) annotation() []byte {
 // Numbers assigns idempotency keys to the calls of a client.  The zero value is ready, and safe for
 // concurrent use.
 type Numbers struct {
-	source seqno.Source[[16]byte]
+	source callmeta.Sequencer[[16]byte]
 }
 
 // Next returns the idempotency key of a new call.  Call end once the call will not be retried.  Next

@@ -7,7 +7,6 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callid"
 	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callmeta"
 	"github.com/pyro-cluster/pyro-cluster/internal/protocol/errcode"
 	"github.com/pyro-cluster/pyro-cluster/internal/wait/deadline"
@@ -94,7 +93,7 @@ func (c *call) identify(ctx context.Context, contract expose.Contract) context.C
 		if contract.Repeat() == expose.Plain {
 			return ctx
 		}
-		c.id = callid.New()
+		c.id = callmeta.NewID()
 	}
 	return callmeta.WithStableID(ctx, c.id)
 }

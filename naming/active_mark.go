@@ -9,7 +9,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/client/onemember"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/handover"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/namerules"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
@@ -29,7 +29,7 @@ type activeMark struct {
 func setActiveMark(ctx context.Context, ns *Client, group, uri string, drainTimeout time.Duration) (*activeMark, error) {
 	m := &activeMark{ns: ns, group: group, uri: uri}
 	var err error
-	m.remove, err = ns.Keep(ctx, handover.Silence, func(ctx context.Context, l *Lease) error {
+	m.remove, err = ns.Keep(ctx, namerules.HandoverTimeout, func(ctx context.Context, l *Lease) error {
 		// Client.Lock would give the mark up in an outage, during which the member stays active.
 		var fence uint64
 		err := ns.write(ctx, "lock", &fence, protocol.ActiveMarks(group)+l.id, l.id, uri+" "+drainTimeout.String())

@@ -14,7 +14,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/client/onemember"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/handover"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/namerules"
 	"github.com/pyro-cluster/pyro-cluster/internal/protocol/servedcall"
 	"github.com/pyro-cluster/pyro-cluster/internal/wait/deadline"
 )
@@ -67,7 +67,7 @@ type activeRoles map[string]*activeRole
 // newActiveRoles returns the roles of a server's objects, and installs their interceptors in options.
 // There are none unless the server asks for active/standby.
 func newActiveRoles(ctx context.Context, d *core.Daemon, options map[string]expose.Options, opts *ServeOptions) activeRoles {
-	if opts.Group == nil || !opts.Group.Primary || handover.IsOwn(ctx) {
+	if opts.Group == nil || !opts.Group.Primary || namerules.HasOwnHandover(ctx) {
 		return nil
 	}
 	roles := activeRoles{}
@@ -207,7 +207,7 @@ func (r *activeRole) run(ctx context.Context) {
 
 // review takes the role over or hands it over, if the nodes have changed their choice.
 func (r *activeRole) review(ctx context.Context) error {
-	asking, cancel := context.WithTimeout(ctx, handover.Silence)
+	asking, cancel := context.WithTimeout(ctx, namerules.HandoverTimeout)
 	defer cancel()
 	g, err := r.ns.Group(onemember.With(asking, r.uri), r.group)
 	if errors.Is(err, ErrUnknownName) {
@@ -230,7 +230,7 @@ func (r *activeRole) review(ctx context.Context) error {
 // drain timeout.
 func (r *activeRole) takeOver(ctx context.Context) error {
 	began := time.Now()
-	asking, cancel := context.WithTimeout(ctx, handover.Silence)
+	asking, cancel := context.WithTimeout(ctx, namerules.HandoverTimeout)
 	defer cancel()
 	mark, err := setActiveMark(asking, r.ns, r.group, r.uri, r.drainTimeout)
 	if err != nil {
@@ -239,7 +239,7 @@ func (r *activeRole) takeOver(ctx context.Context) error {
 	r.mark = mark
 	defer r.activate()
 
-	takeoverTimeout := handover.Silence // the timeout until the nodes have reported the predecessors' drain timeout
+	takeoverTimeout := namerules.HandoverTimeout // the timeout until the nodes have reported the predecessors' drain timeout
 	for {
 		asking, cancel := context.WithDeadline(ctx, began.Add(takeoverTimeout+settleTime))
 		needed, err := mark.takeoverTimeout(asking)

@@ -11,7 +11,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/lostname"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/namerules"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/namingtest"
 )
 
@@ -91,8 +91,8 @@ func TestOnlyLostNamesAreAwaited(t *testing.T) {
 	}
 	for name, want := range map[string]bool{"lost": true, "removed": false, "left": false, "los": false, "never": false} {
 		_, err := c.Group(t.Context(), name)
-		if !errors.Is(err, ErrUnknownName) || lostname.Is(err) != want {
-			t.Errorf("%s: got %v, and that it may return is %v", name, err, lostname.Is(err))
+		if !errors.Is(err, ErrUnknownName) || namerules.MayReturn(err) != want {
+			t.Errorf("%s: got %v, and that it may return is %v", name, err, namerules.MayReturn(err))
 		}
 	}
 }

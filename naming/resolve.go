@@ -13,7 +13,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/outcomes"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/lostname"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/namerules"
 	"github.com/pyro-cluster/pyro-cluster/internal/wait/deadline"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
@@ -157,7 +157,7 @@ func (c *Client) resolveName(ctx context.Context, name string) (python.URI, erro
 	}
 	var err error
 	if _, bounded := ctx.Deadline(); bounded {
-		err = lostname.Await(ctx, lookUp)
+		err = namerules.AwaitName(ctx, lookUp)
 	} else {
 		err = lookUp()
 	}

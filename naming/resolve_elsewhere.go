@@ -11,7 +11,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/whichnode"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/namerules"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
@@ -48,7 +48,7 @@ func (c *Client) hasSecret() bool {
 func (c *Client) resolveWithoutSecret(ctx context.Context, location string, uri python.URI) (python.URI, error) {
 	opts := c.opts
 	if c.hasSecret() {
-		opts.Proxy.Handshake, opts.Proxy.Credentials = whichnode.Question, nil
+		opts.Proxy.Handshake, opts.Proxy.Credentials = namerules.NodeIDRequest, nil
 	}
 	other, err := NewClient([]string{location}, opts)
 	if err != nil {
@@ -61,7 +61,7 @@ func (c *Client) resolveWithoutSecret(ctx context.Context, location string, uri 
 // isOwnRefusal reports whether a node of this client's cluster has refused it at the location of uri.
 func (c *Client) isOwnRefusal(ctx context.Context, uri python.URI, refusal error) bool {
 	nodes, _ := c.Nodes(ctx) // While they do not answer, they could not resolve the name either.
-	if id, ok := whichnode.AnsweredBy(refusal); ok {
+	if id, ok := namerules.NodeIDOf(refusal); ok {
 		return slices.ContainsFunc(nodes, func(node NodeInfo) bool { return node.ID == id })
 	}
 	// Nodes up to release 0.7 do not give their id.

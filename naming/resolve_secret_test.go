@@ -8,7 +8,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/whichnode"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/namerules"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/namingtest"
 	"github.com/pyro-cluster/pyro-cluster/naming/nameserver"
 )
@@ -21,7 +21,7 @@ func startExpecting(t *testing.T, handshake string, peers ...NodeInfo) *core.Dae
 		if got == handshake {
 			return "hello", nil
 		}
-		if got != whichnode.Question {
+		if got != namerules.NodeIDRequest {
 			t.Errorf("got the handshake %q, want %q", got, handshake)
 		}
 		return nil, errors.New("access denied")
@@ -48,7 +48,7 @@ func TestResolveSendsSecretOnlyToOwnNodes(t *testing.T) {
 	const secret = "joe:0123456789abcdef"
 	peer := startExpecting(t, secret).Addr().String()
 	own := startExpecting(t, secret, NodeInfo{PyroAddress: peer}).Addr().String()
-	foreign := startExpecting(t, whichnode.Question)
+	foreign := startExpecting(t, namerules.NodeIDRequest)
 	alias := strings.NewReplacer("127.0.0.1", "localhost").Replace
 	credentials := func(context.Context) (any, error) { return secret, nil }
 

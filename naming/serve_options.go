@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/servedname"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/servedcall"
 )
 
 // optionsByObject returns the options of each object.  An option for a method applies to the objects
@@ -55,7 +55,7 @@ func nameCalledObjects(options map[string]expose.Options) {
 			continue
 		}
 		opts.Intercept = func(ctx context.Context, member string, run func(context.Context) error) error {
-			return shared(servedname.With(ctx, name), member, run)
+			return shared(servedcall.WithObjectName(ctx, name), member, run)
 		}
 		options[name] = opts
 	}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/failover"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callid"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callmeta"
 	"github.com/pyro-cluster/pyro-cluster/internal/protocol/varint"
 )
 
@@ -100,8 +100,8 @@ func (c *orderedCall) Value(key any) any {
 	switch key.(type) {
 	case orderedKey:
 		return c
-	case callid.ContextKey:
-		return callid.OfKey(c.key.session, c.key.sequence)
+	case callmeta.IDKey:
+		return callmeta.IDOfKey(c.key.session, c.key.sequence)
 	}
 	return nil
 }

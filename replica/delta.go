@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"slices"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/objectlog"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/topicrules"
 	"github.com/pyro-cluster/pyro-cluster/internal/protocol/varint"
 )
 
@@ -15,7 +15,7 @@ import (
 // deltaFormat begins a delta.  Releases up to 0.4 read past one, but refuse to take over from it,
 // because they would lack replies and run retried calls again.  See [negotiation] for how they get a
 // whole state.
-const deltaFormat = objectlog.DeltaFormat
+const deltaFormat = topicrules.DeltaFormat
 
 // minDeltaSaving is how many bytes a delta must save.  Below that a whole state costs little more,
 // and every release can read it.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/protocol/errcode"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/notrun"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/servedcall"
 	"github.com/pyro-cluster/pyro-cluster/internal/wait/admission"
 )
 
@@ -14,7 +14,7 @@ import (
 // its gate, where they can still be refused.
 const batchTime = 100 * time.Millisecond
 
-var errOverloaded = &notrun.Error{Err: errcode.ErrOverloaded}
+var errOverloaded = &servedcall.NotRunError{Err: errcode.ErrOverloaded}
 
 // gate is the admission control in front of a replica's queue.  It never sheds the retry of a call
 // that has started.

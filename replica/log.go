@@ -8,7 +8,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/objectlog"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/topicrules"
 )
 
 // eventLog is an ordered log that is stored on a quorum of the nodes.
@@ -67,7 +67,7 @@ var errConflict = errors.New("replica: another replica has appended an event")
 const maxEventBytes = events.MaxDurableBytes - 16
 
 // eventKey is the key of the events that replicas write.
-const eventKey = objectlog.EventKey
+const eventKey = topicrules.ReplicaEventKey
 
 // topicLog is an eventLog in a durable topic.
 type topicLog struct {

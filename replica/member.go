@@ -13,7 +13,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/notrun"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/servedcall"
 	"golang.org/x/sync/semaphore"
 )
 
@@ -150,7 +150,7 @@ func (m *member) change(ctx context.Context, p *pending) (outcome, error) {
 	}
 	o, err := m.gate.submit(ctx, &m.queue, p)
 	if errors.Is(err, events.ErrDiskFull) && m.gate.isNew(ctx, p) {
-		err = &notrun.Error{Err: err}
+		err = &servedcall.NotRunError{Err: err}
 	}
 	return o, err
 }
@@ -178,7 +178,7 @@ func (m *member) isLogged(ctx context.Context, k callKey) (found bool, err error
 // more than maxAge ago.
 func (m *member) read(ctx context.Context, _ string, f func() (any, error)) (any, error) {
 	if m.lacksMethod.Load() {
-		return nil, &notrun.Error{Err: errLacksMethod}
+		return nil, &servedcall.NotRunError{Err: errLacksMethod}
 	}
 	last, err := m.readIndexer.last(ctx, m.maxAge)
 	if err == nil {

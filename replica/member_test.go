@@ -16,7 +16,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/protocol/errcode"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/notrun"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/servedcall"
 	"github.com/pyro-cluster/pyro-cluster/internal/protocol/varint"
 )
 
@@ -448,7 +448,7 @@ func TestCallsThatDoNotRun(t *testing.T) {
 		w.log.set(func(l *fakeLog) { l.refuse = full })
 		if _, err := a.call(t.Context(), "deposit", "irmen", 1); !errors.Is(err, full) {
 			t.Errorf("got %v, want %v", err, full)
-		} else if _, refused := err.(*notrun.Error); !refused || python.ExceptionOf(err).Is(python.ValueError) {
+		} else if _, refused := err.(*servedcall.NotRunError); !refused || python.ExceptionOf(err).Is(python.ValueError) {
 			t.Errorf("%v looks like an exception of the method", err)
 		}
 		w.log.set(func(l *fakeLog) { l.refuse, l.delay = nil, time.Second })

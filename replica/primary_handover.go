@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/handover"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/namerules"
 	"github.com/pyro-cluster/pyro-cluster/internal/protocol/varint"
 	"github.com/pyro-cluster/pyro-cluster/internal/wait/deadline"
 )
@@ -27,7 +27,7 @@ import (
 
 const (
 	drainHeartbeat        = 500 * time.Millisecond
-	drainHeartbeatTimeout = handover.Silence // heartbeat timeout, after which a draining primary counts as dead
+	drainHeartbeatTimeout = namerules.HandoverTimeout // heartbeat timeout, after which a draining primary counts as dead
 )
 
 // Snapshot readers ignore these events, which look like parts of a snapshot whose beginning was

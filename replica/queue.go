@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/notrun"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/servedcall"
 )
 
 // pending is a call whose caller waits at this replica.
@@ -45,7 +45,7 @@ func (p *pending) hasCallersKey() bool { return p.end == nil }
 // idempotency key was made here.  If the caller sent the key, an earlier attempt may have run.
 func (p *pending) turnAway(err error) {
 	if !p.hasCallersKey() {
-		err = &notrun.Error{Err: err}
+		err = &servedcall.NotRunError{Err: err}
 	}
 	p.finish(outcome{}, err)
 }

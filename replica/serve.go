@@ -12,8 +12,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/internal/memberstats"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/handover"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/objectlog"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/namerules"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/topicrules"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -102,7 +102,7 @@ func Serve(ctx context.Context, name string, object Object, opts Options) (err e
 	if c.log, err = openTopic(ctx, client, topicOf(name)); err != nil {
 		return err
 	}
-	if c.snapshots, err = openTopic(ctx, client, topicOf(name)+objectlog.SnapshotsSuffix); err != nil {
+	if c.snapshots, err = openTopic(ctx, client, topicOf(name)+topicrules.SnapshotsSuffix); err != nil {
 		return err
 	}
 	state := newState(object, mutatingMethods(servant), logger)
@@ -126,7 +126,7 @@ func Serve(ctx context.Context, name string, object Object, opts Options) (err e
 		}
 		p.useGroup(ns, name, &opts.ServeOptions)
 		group.Primary, e = true, p
-		ctx = handover.WithOwn(ctx)
+		ctx = namerules.WithOwnHandover(ctx)
 	}
 	opts.Client.Logger = cmp.Or(opts.Client.Logger, opts.Logger)
 	return serve(memberstats.WithSerial(ctx, &state.running), name, servant, e, opts.ServeOptions, logger)
@@ -186,4 +186,4 @@ func findNodes(ctx context.Context, opts naming.ServeOptions) ([]string, error) 
 }
 
 // topicOf returns the topic of an object's log.
-func topicOf(name string) string { return objectlog.Topic(name) }
+func topicOf(name string) string { return topicrules.ObjectTopic(name) }

@@ -9,7 +9,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/authn"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/notrun"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/servedcall"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -39,7 +39,7 @@ func (n *Node) callRules(ctx context.Context, args []any) (any, error) {
 		return nil, err
 	}
 	if _, err := n.raft.Load().RecentView(ctx, maxACLAge); err != nil {
-		return nil, &notrun.Error{Err: python.ConnectionClosedError.New("the node's ACL may be stale: %v", err)}
+		return nil, &servedcall.NotRunError{Err: python.ConnectionClosedError.New("the node's ACL may be stale: %v", err)}
 	}
 	rules := []any{}
 	for _, r := range n.guard.Rules().ForObject(name, members) {

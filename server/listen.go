@@ -14,7 +14,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/node/authn"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/nodetrace"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/webauth"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/whichnode"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/namerules"
 	"github.com/pyro-cluster/pyro-cluster/internal/sys/listener"
 	"github.com/pyro-cluster/pyro-cluster/internal/sys/openfiles"
 	"github.com/pyro-cluster/pyro-cluster/naming"
@@ -201,9 +201,9 @@ func (n *Node) validateHandshake(ctx context.Context, handshake any) (any, error
 	if err == nil {
 		return greeting, nil
 	}
-	onlyAsksForID := handshake == whichnode.Question && !errors.Is(err, authn.ErrNoCertificate)
+	onlyAsksForID := handshake == namerules.NodeIDRequest && !errors.Is(err, authn.ErrNoCertificate)
 	if onlyAsksForID {
-		return nil, whichnode.Answer(n.ID())
+		return nil, namerules.NodeIDReply(n.ID())
 	}
 	caller, _ := acl.CallerFrom(ctx)
 	n.auditFailedLogin("pyro", caller.String(), loginFault(err))

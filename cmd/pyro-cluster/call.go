@@ -21,7 +21,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/protocol/errcode"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/lostname"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/namerules"
 	"github.com/pyro-cluster/pyro-cluster/internal/text/numtext"
 	"github.com/pyro-cluster/pyro-cluster/internal/text/textfile"
 	"github.com/pyro-cluster/pyro-cluster/internal/text/verbatim"
@@ -169,7 +169,7 @@ func (f *callFlags) target(ctx context.Context, g *globals, ref python.Reference
 	defer client.Close()
 	if ref.Protocol == "PYRONAME" {
 		var group failover.Group
-		err := lostname.Await(ctx, func() (err error) {
+		err := namerules.AwaitName(ctx, func() (err error) {
 			group, err = client.Group(ctx, ref.Object)
 			return err
 		})

@@ -24,7 +24,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/once"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callid"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callmeta"
 	"github.com/pyro-cluster/pyro-cluster/internal/protocol/errcode"
 	"github.com/pyro-cluster/pyro-cluster/internal/sys/tcpdial"
 )
@@ -139,7 +139,7 @@ func (c *Conn) handshake(data any) error {
 	if contracts, ok := m.Annotation(wire.AnnotationContracts); ok {
 		c.meta.Contracts = expose.ParseContracts(contracts)
 	}
-	c.stableIDs = m.HasAnnotation(callid.Annotation)
+	c.stableIDs = m.HasAnnotation(callmeta.IDAnnotation)
 	c.meta.Methods, c.meta.Oneway, c.meta.Attrs, err = dial.ParseMetadata(dict["meta"])
 	return err
 }
@@ -193,7 +193,7 @@ func (c *Conn) appendRequest(out []byte, r *Request) ([]byte, error) {
 		request := *r.relay
 		request.Annotations = relay.EndToEnd(request.Annotations)
 		if c.stableIDs {
-			id, _ := r.Annotation(callid.Annotation)
+			id, _ := r.Annotation(callmeta.IDAnnotation)
 			key, _ := r.Annotation(once.Annotation)
 			request.Annotations = relay.AppendStableID(request.Annotations, relay.StableID(id, key))
 		}

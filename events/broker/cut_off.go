@@ -5,7 +5,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/internal/protocol/errcode"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/notrun"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/servedcall"
 )
 
 // refusingCluster is a [Cluster] that knows when its clients are better off at another node.
@@ -16,20 +16,20 @@ type refusingCluster interface {
 // refuseIfCutOff fails a call at a node that is cut off, if the client has asked for that. Streams and
 // ordinary topics need no quorum, so a client that finds no better node stops asking.
 func (h *host) refuseIfCutOff(ctx context.Context) error {
-	if _, asked := core.RequestAnnotation(ctx, notrun.CutOffAnnotation); !asked {
+	if _, asked := core.RequestAnnotation(ctx, servedcall.CutOffAnnotation); !asked {
 		return nil
 	}
 	if !h.isRunning() {
-		return &notrun.Error{Err: errNotRunning()}
+		return &servedcall.NotRunError{Err: errNotRunning()}
 	}
 	node, ok := h.cluster.(refusingCluster)
 	if !ok {
 		return nil
 	}
 	// The class of this refusal ends no connection, not even a plain one.
-	caller := notrun.Caller{FailsOver: true, KeepsConnection: true, NeedsLog: true}
-	if err := node.Refusal(context.WithValue(ctx, notrun.CallerKey{}, caller)); err != nil {
-		return &notrun.Error{Err: errcode.CutOff.New("%v", err)}
+	caller := servedcall.Caller{FailsOver: true, KeepsConnection: true, NeedsLog: true}
+	if err := node.Refusal(context.WithValue(ctx, servedcall.CallerKey{}, caller)); err != nil {
+		return &servedcall.NotRunError{Err: errcode.CutOff.New("%v", err)}
 	}
 	return nil
 }

@@ -10,7 +10,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/notrun"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/servedcall"
 )
 
 // The bounds of admission control. A window keeps the log busy, and is committed well within
@@ -42,7 +42,7 @@ func (d *durable) admit(ctx context.Context, appends ...fsm.Command) (ticket, er
 	}
 	if !g.enter(ctx, size) {
 		d.counters.refused.Add(1)
-		return ticket{}, &notrun.Error{Err: protocol.Overloaded()}
+		return ticket{}, &servedcall.NotRunError{Err: protocol.Overloaded()}
 	}
 	return ticket{g, size}, nil
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/objectlog"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/topicrules"
 )
 
 // The checks in this file keep clients from dropping what a replicated Go object needs to start. The
@@ -27,7 +27,7 @@ type objectTopics struct {
 // objectOf returns the object that a topic belongs to, or nil. Snapshots whose log was removed belong
 // to none.
 func (d *durable) objectOf(ctx context.Context, topic string) (*objectTopics, error) {
-	if !strings.HasPrefix(topic, objectlog.Prefix) {
+	if !strings.HasPrefix(topic, topicrules.ObjectPrefix) {
 		return nil, nil
 	}
 	if !d.isRunning() {
@@ -42,21 +42,21 @@ func (d *durable) objectOf(ctx context.Context, topic string) (*objectTopics, er
 	}
 	// The name of an object may itself end with the suffix. Its log then has snapshots of its own.
 	logName := topic
-	if _, hasSnapshots := view.Topic(topic + objectlog.SnapshotsSuffix); !hasSnapshots {
-		logName = strings.TrimSuffix(topic, objectlog.SnapshotsSuffix)
+	if _, hasSnapshots := view.Topic(topic + topicrules.SnapshotsSuffix); !hasSnapshots {
+		logName = strings.TrimSuffix(topic, topicrules.SnapshotsSuffix)
 	}
 	log, ok := view.Topic(logName)
 	if !ok {
 		return nil, nil
 	}
-	snapshots, _ := view.Topic(logName + objectlog.SnapshotsSuffix)
-	return &objectTopics{view, objectlog.Object(logName), log, snapshots}, nil
+	snapshots, _ := view.Topic(logName + topicrules.SnapshotsSuffix)
+	return &objectTopics{view, topicrules.ObjectOfTopic(logName), log, snapshots}, nil
 }
 
 // refusal returns the exception that says why a topic of the object stays as it is.
 func (o *objectTopics) refusal(topic, reason string) error {
 	return python.ValueError.New("topic %s stores the replicated object %s: %s. To delete the object, stop its replicas, and remove the topics %s and %s in this order",
-		quoted(topic), quoted(o.object), reason, o.log.Name, o.log.Name+objectlog.SnapshotsSuffix)
+		quoted(topic), quoted(o.object), reason, o.log.Name, o.log.Name+topicrules.SnapshotsSuffix)
 }
 
 // checkRetention refuses retention limits for the topics of an object. It also refuses a change of
@@ -118,9 +118,9 @@ func (d *durable) isDispensable(ctx context.Context, o *objectTopics, topic stri
 	r := recordReader{cluster: d.cluster}
 	snapshots := r.records(ctx, o.snapshots.Name)
 	if topic == o.log.Name {
-		isSafe = objectlog.MayPurgeLog(r.records(ctx, topic), snapshots, before)
+		isSafe = topicrules.MayPurgeLog(r.records(ctx, topic), snapshots, before)
 	} else {
-		isSafe = objectlog.MayPurgeSnapshots(snapshots, before)
+		isSafe = topicrules.MayPurgeSnapshots(snapshots, before)
 	}
 	if r.err != nil {
 		return false, unavailable(r.err)
@@ -134,7 +134,7 @@ type recordReader struct {
 	err     error // why a sequence has ended early
 }
 
-func (r *recordReader) records(ctx context.Context, topic string) objectlog.Records {
+func (r *recordReader) records(ctx context.Context, topic string) topicrules.Records {
 	return func(from uint64) iter.Seq2[uint64, []byte] {
 		return func(yield func(uint64, []byte) bool) {
 			for next := from; ; {
@@ -164,7 +164,7 @@ func (r *recordReader) records(ctx context.Context, topic string) objectlog.Reco
 
 // recordOf returns the content of an event, if a replica has written it.
 func recordOf(topic string, e *fsm.Event) (record []byte, ok bool) {
-	if e.Key != objectlog.EventKey || len(e.Data) == 0 {
+	if e.Key != topicrules.ReplicaEventKey || len(e.Data) == 0 {
 		return nil, false
 	}
 	stored := storedEvent(topic, e)

@@ -10,7 +10,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/events/broker"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/objectlog"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/topicrules"
 )
 
 func TestRemoveTopicsOfAnObject(t *testing.T) {
@@ -18,12 +18,12 @@ func TestRemoveTopicsOfAnObject(t *testing.T) {
 	for _, object := range []string{"Bank", "bank.snapshots"} {
 		synctest.Test(t, func(t *testing.T) {
 			c, s := startStandalone(t)
-			log := objectlog.Topic(object)
-			snapshots := log + objectlog.SnapshotsSuffix
+			log := topicrules.ObjectTopic(object)
+			snapshots := log + topicrules.SnapshotsSuffix
 			for _, topic := range []string{log, snapshots} {
 				mustCreate(t, c, topic, events.TopicOptions{Settings: events.ObjectLog})
 				// Among the snapshots this is the only part of one that covers the first event.
-				mustAppend(t, c, topic, events.NewEvent{Key: objectlog.EventKey, Message: []byte{1, 0, 1}})
+				mustAppend(t, c, topic, events.NewEvent{Key: topicrules.ReplicaEventKey, Message: []byte{1, 0, 1}})
 			}
 			changeGroup := func(kind fsm.Kind) {
 				member := fsm.Member{ID: "m", URI: "PYRO:bank@host:7000"}

@@ -15,7 +15,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/notrun"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/servedcall"
 )
 
 // newPickyListener serves a callback whose program refuses the message "bad" as not executed.
@@ -23,7 +23,7 @@ func newPickyListener(c *FakeCluster, class python.ExceptionClass) *listener {
 	l := &listener{uri: python.URI{Protocol: "PYRO", Object: ObjectID, Host: "listener", Port: 1}}
 	event := func(ctx context.Context, args []any) (any, error) {
 		if args[0].(map[string]any)["msg"] == "bad" {
-			return nil, &notrun.Error{Err: class.New("refused")}
+			return nil, &servedcall.NotRunError{Err: class.New("refused")}
 		}
 		return nil, l.event(ctx, args[0])
 	}

@@ -8,12 +8,12 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/lostname"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/namerules"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
 // A group ends when its last member loses its lease, but that server may only be busy, and join
-// again.  Clients of this project are told so, and wait by themselves (package lostname).  For a
+// again.  Clients of this project are told so, and wait by themselves (namerules.AwaitName).  For a
 // stock client the node waits.  The replicated state remembers such groups, so every node knows them.
 const (
 	// mayReturnFor is how long after its end a group is worth waiting for.
@@ -37,7 +37,7 @@ func justLost(v *fsm.View, name string) (lastMember string, ok bool) {
 // notFound returns the error for a name that v does not have.
 func notFound(v *fsm.View, name string) error {
 	if _, lost := justLost(v, name); lost {
-		return lostname.Error(name)
+		return namerules.MayReturnError(name)
 	}
 	return unknownName(name)
 }

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/lostname"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/namerules"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/namingtest"
 )
 
@@ -18,7 +18,7 @@ func TestLostNameIsAwaitedOnlyForAWhile(t *testing.T) {
 		store.Do(t, fsm.Command{Kind: fsm.KindExpireLeases, Names: []string{"lease"}})
 		for _, want := range []bool{true, false} {
 			time.Sleep(mayReturnFor - time.Second)
-			if got := lostname.Is(notFound(store.State.View(), "solver")); got != want {
+			if got := namerules.MayReturn(notFound(store.State.View(), "solver")); got != want {
 				t.Errorf("that the name may return is %v, want %v", got, want)
 			}
 		}

@@ -11,9 +11,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callid"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callmeta"
 	"github.com/pyro-cluster/pyro-cluster/internal/protocol/errcode"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/notrun"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/servedcall"
 	"github.com/pyro-cluster/pyro-cluster/internal/wait/admission"
 	"github.com/pyro-cluster/pyro-cluster/internal/wait/deadline"
 )
@@ -144,8 +144,8 @@ func (c *client) Forward(ctx context.Context, r *core.Forwarded) error {
 		return notRun(python.PermissionError.New("%s is a state method of the replicated object %s: only the nodes may call it", methods[i], c.object))
 	}
 	if c.definition.reads(methods, c.offered.Contracts) { // a change gets its id from its idempotency key
-		id := callid.From(ctx)
-		if err := r.Annotate(callid.Annotation, id[:]); err != nil {
+		id := callmeta.IDFrom(ctx)
+		if err := r.Annotate(callmeta.IDAnnotation, id[:]); err != nil {
 			return err
 		}
 	}
@@ -161,7 +161,7 @@ func (c *client) Forward(ctx context.Context, r *core.Forwarded) error {
 	}
 	answer, err := c.run(ctx, methods, message, r.IsOneway())
 	if err == admission.ErrOverloaded {
-		return &notrun.Error{Err: errcode.ErrOverloaded}
+		return &servedcall.NotRunError{Err: errcode.ErrOverloaded}
 	}
 	if err != nil || r.IsOneway() {
 		return asException(err)

@@ -13,7 +13,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events/topic"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/delays"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/topicrules"
 	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 )
 
@@ -89,19 +89,19 @@ func checkDelay(view *fsm.View, t *fsm.Topic, seconds any) error {
 	delay, ok := delayOf(seconds)
 	switch {
 	case !ok:
-		return python.ValueError.New("delay: got %v, want 0 to %.0f seconds", seconds, delays.Max.Seconds())
+		return python.ValueError.New("delay: got %v, want 0 to %.0f seconds", seconds, topicrules.MaxDelay.Seconds())
 	case delay == 0:
 		return nil
 	case !view.SchedulesJobs():
-		return python.RuntimeError.New("%s", delays.NeedUpgrade)
+		return python.RuntimeError.New("%s", topicrules.DelaysNeedUpgrade)
 	}
 	r := t.CheckDelays(max(time.Now().UnixNano(), view.Time()), 1, delay)
 	if r.Code == fsm.OK {
 		return nil
 	}
-	reason := delays.TooMany(r.Text, fsm.MaxDelayed)
+	reason := topicrules.TooManyDelayed(r.Text, fsm.MaxDelayed)
 	if r.Code == fsm.DelayTooLong {
-		reason = delays.TooLong(r.Text)
+		reason = topicrules.DelayTooLong(r.Text)
 	}
 	e := python.ValueError.New("topic %s: %s", topic.Quote(t.Name), reason)
 	e.Attributes = map[string]any{"code": int64(r.Code)} // the event service sets the same attribute
@@ -112,7 +112,7 @@ func checkDelay(view *fsm.View, t *fsm.Topic, seconds any) error {
 func delayOf(value any) (delay time.Duration, ok bool) {
 	var seconds float64
 	err := python.Convert(&seconds, value)
-	ok = err == nil && seconds >= 0 && seconds <= delays.Max.Seconds()
+	ok = err == nil && seconds >= 0 && seconds <= topicrules.MaxDelay.Seconds()
 	return time.Duration(seconds * float64(time.Second)), ok
 }
 

@@ -7,8 +7,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events/topic"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/delays"
 	"github.com/pyro-cluster/pyro-cluster/internal/protocol/errcode"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/topicrules"
 	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 )
 
@@ -33,9 +33,9 @@ func Refusal(name string, r fsm.Result) error {
 	case fsm.UnknownTopic:
 		text = fmt.Sprintf("topic %s: it was not created, or is removed", topic.Quote(cmp.Or(r.Text, name)))
 	case fsm.DelayTooLong:
-		text = fmt.Sprintf("topic %s: %s", topic.Quote(name), delays.TooLong(r.Text))
+		text = fmt.Sprintf("topic %s: %s", topic.Quote(name), topicrules.DelayTooLong(r.Text))
 	case fsm.TooManyWaiting:
-		text = fmt.Sprintf("topic %s: %s", topic.Quote(name), delays.TooMany(r.Text, fsm.MaxDelayed))
+		text = fmt.Sprintf("topic %s: %s", topic.Quote(name), topicrules.TooManyDelayed(r.Text, fsm.MaxDelayed))
 	case fsm.OtherCursor:
 		text = fmt.Sprintf("topic %s: the job is from before a restore of the cluster, or from a subscription that was removed since", topic.Quote(name))
 	case fsm.ConditionFailed:

@@ -7,19 +7,19 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/delays"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/topicrules"
 	"github.com/pyro-cluster/pyro-cluster/internal/protocol/varint"
 )
 
 const (
 	// MaxDelay bounds the delay of a new event.
-	MaxDelay = delays.Max
+	MaxDelay = topicrules.MaxDelay
 	// MaxErrorBytes bounds the error in a dead letter.
 	MaxErrorBytes = 8 << 10
 )
 
 // JobsNeedUpgrade says why a cluster refuses to delay, reject or requeue jobs.
-const JobsNeedUpgrade = delays.NeedUpgrade
+const JobsNeedUpgrade = topicrules.DelaysNeedUpgrade
 
 // JobsRefusal returns the exception with [JobsNeedUpgrade].
 func JobsRefusal() error {
@@ -49,7 +49,7 @@ func ParseDelays(b []byte, events []fsm.NewEvent) (delayed bool, err error) {
 	r := varint.NewReader(b, ErrMalformed)
 	for i := range events {
 		events[i].Delay = time.Duration(r.Uint())
-		if err := delays.Check(events[i].Delay); err != nil {
+		if err := topicrules.CheckDelay(events[i].Delay); err != nil {
 			return false, err
 		}
 		delayed = delayed || events[i].Delay > 0

@@ -5,7 +5,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/objectlog"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/topicrules"
 )
 
 // ReplicaTopics are the topics that store a replicated Go object.
@@ -21,13 +21,13 @@ func (r ReplicaTopics) HaveLostState(v *fsm.View) bool {
 // ReplicatedGoObjects yields the names of the replicated Go objects.  It finds them by their
 // topics, because their group is deleted with its last member.
 func ReplicatedGoObjects(v *fsm.View) iter.Seq2[string, ReplicaTopics] {
-	const snapshots = objectlog.SnapshotsSuffix
+	const snapshots = topicrules.SnapshotsSuffix
 	return func(yield func(string, ReplicaTopics) bool) {
-		for t := range v.Topics(objectlog.Prefix) {
+		for t := range v.Topics(topicrules.ObjectPrefix) {
 			if _, isLog := v.Topic(t.Name + snapshots); !isLog || t.Settings != events.ObjectLog {
 				continue
 			}
-			if !yield(objectlog.Object(t.Name), ReplicaTopics{t.Name, t.Name + snapshots}) {
+			if !yield(topicrules.ObjectOfTopic(t.Name), ReplicaTopics{t.Name, t.Name + snapshots}) {
 				return
 			}
 		}

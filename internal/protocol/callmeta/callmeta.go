@@ -1,14 +1,14 @@
-// Package callmeta has the metadata that a context attaches to outgoing calls.  All of it is one
-// context value, so that a call needs a single lookup.  Package core encodes and sends it.
+// Package callmeta has the metadata of calls: the id that all attempts of a call share, the sequence
+// numbers by which retries are deduplicated, and what a context attaches to outgoing calls.
 package callmeta
 
 import (
 	"context"
-
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callid"
 )
 
-// Meta is the metadata of a call.  It is immutable once it is in a context: [Extend] makes a copy.
+// Meta is the metadata of an outgoing call, which package core encodes and sends.  All of it is one
+// context value, so that a call needs a single lookup.  It is immutable once it is in a context:
+// [Extend] makes a copy.
 type Meta struct {
 	Annotations       []byte // in wire format, sorted by id
 	Err               error  // why an annotation cannot be sent; calls fail with it
@@ -16,7 +16,7 @@ type Meta struct {
 	HasCorrelationID  bool
 	HasIdempotencyKey bool               // the caller has added an idempotency key to Annotations
 	WantsPushback     bool               // see [WithPushback]
-	StableID          callid.ID          // see [WithStableID]; sent only to servers that announce support
+	StableID          ID                 // see [WithStableID]; sent only to servers that announce support
 	Reply             *map[string][]byte // destination of the reply's annotations; may be nil
 	Progress          *Progress          // see [WithSilenceLimit]; may be nil
 }
@@ -49,7 +49,7 @@ func Extend(ctx context.Context) (context.Context, *Meta) {
 
 // WithStableID returns a context whose call carries id.  A call with an idempotency key is left
 // unchanged, because the server derives the id from the key.
-func WithStableID(ctx context.Context, id callid.ID) context.Context {
+func WithStableID(ctx context.Context, id ID) context.Context {
 	if inherited, ok := ctx.Value(ContextKey{}).(*Meta); ok && inherited.HasIdempotencyKey {
 		return ctx
 	}

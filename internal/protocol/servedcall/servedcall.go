@@ -1,5 +1,5 @@
-// Package servedcall has what a daemon tells this module about its calls and their connections, beyond
-// core.CallInfo and core.Observer.
+// Package servedcall has what a daemon and the methods of this module tell each other about a call and
+// its connection, beyond core.CallInfo and core.Observer.
 package servedcall
 
 import (

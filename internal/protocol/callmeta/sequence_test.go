@@ -1,4 +1,4 @@
-package seqno
+package callmeta
 
 import "testing"
 
@@ -10,7 +10,7 @@ func counter() func() int {
 
 func TestFloorFollowsOldestUnfinishedRequest(t *testing.T) {
 	t.Parallel()
-	var s Source[int]
+	var s Sequencer[int]
 	newID := counter()
 	next := func(wantSequence, wantFloor uint64) func() {
 		t.Helper()
@@ -29,10 +29,10 @@ func TestFloorFollowsOldestUnfinishedRequest(t *testing.T) {
 
 func TestSlowRequestStartsNewSession(t *testing.T) {
 	t.Parallel()
-	var s Source[int]
+	var s Sequencer[int]
 	newID := counter()
 	_, _, _, endSlow := s.Next(newID)
-	for want := uint64(2); want <= Window; want++ {
+	for want := uint64(2); want <= SequenceWindow; want++ {
 		id, sequence, floor, end := s.Next(newID)
 		if end(); id != 1 || sequence != want || floor != 1 {
 			t.Fatalf("got session %d, number %d, floor %d; want 1, %d, 1", id, sequence, floor, want)
@@ -49,11 +49,11 @@ func TestSlowRequestStartsNewSession(t *testing.T) {
 
 func TestSecondEndSparesLaterRequestInSameSlot(t *testing.T) {
 	t.Parallel()
-	var s Source[int]
+	var s Sequencer[int]
 	newID := counter()
 	_, _, _, endFirst := s.Next(newID)
 	endFirst()
-	for range Window - 1 {
+	for range SequenceWindow - 1 {
 		_, _, _, end := s.Next(newID)
 		end()
 	}

@@ -1,5 +1,4 @@
-// Package callid has the id that all attempts of one call share.
-package callid
+package callmeta
 
 import (
 	"context"
@@ -9,24 +8,24 @@ import (
 	"math/rand/v2"
 )
 
-// Annotation carries an [ID] in a request.  A server sends it empty in CONNECTOK to announce that it
+// IDAnnotation carries an [ID] in a request.  A server sends it empty in CONNECTOK to announce that it
 // accepts call ids.
-const Annotation = "PCCI"
+const IDAnnotation = "PCCI"
 
-// ID identifies a call.  The zero value means none.
+// ID identifies a call, and is the same in all of its attempts.  The zero value means none.
 type ID [16]byte
 
-// New returns a random id.
-func New() (id ID) {
+// NewID returns a random id.
+func NewID() (id ID) {
 	binary.LittleEndian.PutUint64(id[:], rand.Uint64())
 	binary.LittleEndian.PutUint64(id[8:], rand.Uint64())
 	return id
 }
 
-// OfKey returns the id of the call with an idempotency key.  It is a hash, because methods publish
+// IDOfKey returns the id of the call with an idempotency key.  It is a hash, because methods publish
 // their ids, and whoever knows a key can fetch its cached reply.  Replicas derive ids when they
 // replay their logs, so the function must never change.
-func OfKey(session [16]byte, sequence uint64) ID {
+func IDOfKey(session [16]byte, sequence uint64) ID {
 	var key [24]byte
 	binary.BigEndian.PutUint64(key[copy(key[:], session[:]):], sequence)
 	sum := sha256.Sum256(key[:])
@@ -38,11 +37,11 @@ func (id ID) IsZero() bool { return id == ID{} }
 
 func (id ID) String() string { return hex.EncodeToString(id[:]) }
 
-// ContextKey is the key under which the context of a served call has its [ID].
-type ContextKey struct{}
+// IDKey is the key under which the context of a served call has its [ID].
+type IDKey struct{}
 
-// From returns the id of the served call that ctx belongs to, or zero.
-func From(ctx context.Context) ID {
-	id, _ := ctx.Value(ContextKey{}).(ID)
+// IDFrom returns the id of the served call that ctx belongs to, or zero.
+func IDFrom(ctx context.Context) ID {
+	id, _ := ctx.Value(IDKey{}).(ID)
 	return id
 }

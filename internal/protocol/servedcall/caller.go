@@ -1,4 +1,4 @@
-package notrun
+package servedcall
 
 import (
 	"context"

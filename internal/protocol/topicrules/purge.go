@@ -1,4 +1,4 @@
-package objectlog
+package topicrules
 
 import (
 	"bytes"
