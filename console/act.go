@@ -14,7 +14,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/numtext"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
 	"github.com/pyro-cluster/pyro-cluster/internal/wait/deadline"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
@@ -115,12 +115,12 @@ func planRemoveNode(n Node, now *clusterState, gone *member) *plan {
 		}
 	}
 	mayFail := alive - voters/2 - 1
-	x.Said = []string{fmt.Sprintf("%d of %s stay%s.", len(now.nodes)-1, numtext.GroupedCount(len(now.nodes), "node"), does(len(now.nodes)-1, "s", ""))}
+	x.Said = []string{fmt.Sprintf("%d of %s stay%s.", len(now.nodes)-1, display.GroupedCount(len(now.nodes), "node"), does(len(now.nodes)-1, "s", ""))}
 	switch {
 	case voters == 0:
 		x.Blocked = "It is the last voter."
 	case mayFail < 0:
-		x.Blocked = fmt.Sprintf("Only %d of the other %s would be reachable, which is not a quorum.", alive, numtext.GroupedCount(voters, "node"))
+		x.Blocked = fmt.Sprintf("Only %d of the other %s would be reachable, which is not a quorum.", alive, display.GroupedCount(voters, "node"))
 	case mayFail == 0:
 		x.Danger = "One more failure stops writes."
 	default:
@@ -160,7 +160,7 @@ func (p *Page) planDrain(now *clusterState) (*plan, error) {
 		x.Blocked = "No other node is ready: programs that search for a node would find none."
 	}
 	if _, connected := p.traffic.now(); connected > 0 {
-		x.Now = fmt.Sprintf("It has %s. Draining closes none; the table of nodes shows how many are left.", numtext.GroupedCount(connected, "client connection"))
+		x.Now = fmt.Sprintf("It has %s. Draining closes none; the table of nodes shows how many are left.", display.GroupedCount(connected, "client connection"))
 	}
 	if out := p.opts.Load.Out(); out != "" {
 		x.Blocked = "It is already drained: " + out + "."
@@ -210,7 +210,7 @@ func planUnregister(n Node, name string) (*plan, error) {
 		Command: shellCommand("ns remove", name),
 	}
 	if isGroup {
-		x.Said = append(x.Said, fmt.Sprintf("The object group is deleted, with its %s.", numtext.GroupedCount(len(g.Members), "member")))
+		x.Said = append(x.Said, fmt.Sprintf("The object group is deleted, with its %s.", display.GroupedCount(len(g.Members), "member")))
 	}
 	x.Said = append(x.Said, "Its server is not notified, and keeps serving clients that know its address.")
 	if e.Lease != "" || slices.ContainsFunc(g.Members, func(m fsm.Member) bool { return m.Lease != "" }) {
@@ -237,7 +237,7 @@ func planLeave(n Node, group, id string) (*plan, error) {
 	}
 	x := &plan{
 		Title: "Remove " + cmp.Or(where(m.URI), id) + " from " + group, Button: "Remove member", Back: nameURL(group), action: "register", name: group,
-		Said:    []string{fmt.Sprintf("%d of %s stay%s, and %d of them answer%s.", len(g.Members)-1, numtext.GroupedCount(len(g.Members), "member"), does(len(g.Members)-1, "s", ""), answering, does(answering, "s", ""))},
+		Said:    []string{fmt.Sprintf("%d of %s stay%s, and %d of them answer%s.", len(g.Members)-1, display.GroupedCount(len(g.Members), "member"), does(len(g.Members)-1, "s", ""), answering, does(answering, "s", ""))},
 		Command: shellCommand("ns leave", group, id), arguments: "member=" + id,
 	}
 	switch {

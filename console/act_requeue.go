@@ -4,7 +4,7 @@ import (
 	"context"
 	"strings"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/text/numtext"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
 )
 
 // planRequeue plans to requeue the dead letter with the given id, or all dead letters if the id is
@@ -33,7 +33,7 @@ func (p *Page) planRequeue(n Node, topic, group, letter string) (*plan, error) {
 		// The count must stay out of Said.  It grows while jobs fail, which would keep invalidating
 		// the form's token.
 		_, count := v.DeadLetters(&cursor)
-		x.Now = "It has " + numtext.GroupedCount(int(count), "dead letter") + " now."
+		x.Now = "It has " + display.GroupedCount(int(count), "dead letter") + " now."
 	} else {
 		command += " --id " + letter
 	}
@@ -45,7 +45,7 @@ func (p *Page) planRequeue(n Node, topic, group, letter string) (*plan, error) {
 		if jobs == 0 {
 			return "Nothing was left to requeue.", err
 		}
-		return numtext.GroupedCount(jobs, "job") + does(jobs, " was", " were") + " requeued.", err
+		return display.GroupedCount(jobs, "job") + does(jobs, " was", " were") + " requeued.", err
 	}
 	return x, nil
 }

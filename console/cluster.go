@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/errtext"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -124,7 +124,7 @@ func rowOf(r *http.Request, n *member, self string) nodeRow {
 	case n.Facts != nil && n.Out != "":
 		row.State, row.Level = "drained", "warn"
 	case !n.Ready:
-		row.State, row.Level = "not ready: "+errtext.Plain(n.Reason), "warn"
+		row.State, row.Level = "not ready: "+display.ErrorText(n.Reason), "warn"
 	case n.Role == naming.RoleLeader:
 		row.State = "leader"
 	case n.Role == "nonvoter":

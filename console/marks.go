@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/numtext"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -114,7 +114,7 @@ func (m *marks) follow(v *fsm.View, after uint64) uint64 {
 		}
 	}
 	for _, of := range order[:min(len(order), 10)] { // limited, since a dead machine affects each of its groups
-		text := numtext.GroupedCount(counts[of], "member") + " of " + of.group
+		text := display.GroupedCount(counts[of], "member") + " of " + of.group
 		if of.health == fsm.Suspect {
 			text += does(counts[of], " is out of service", " are out of service")
 		} else {

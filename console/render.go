@@ -14,8 +14,7 @@ import (
 	"unicode"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/errtext"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/numtext"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
 )
 
 //go:embed assets
@@ -26,9 +25,9 @@ var pages embed.FS
 
 // functions are the helpers that templates can call.
 var functions = template.FuncMap{
-	"asset": assetPath, "ago": ago, "in": until, "bytes": size, "number": number, "plural": numtext.GroupedCount, "rate": rate,
+	"asset": assetPath, "ago": ago, "in": until, "bytes": size, "number": number, "plural": display.GroupedCount, "rate": rate,
 	"clock": clock, "took": duration, "stamp": func(t time.Time) string { return t.Format(time.RFC3339) }, "day": day, "commands": commands,
-	"lasted": lasted, "shell": shellCommand, "plain": errtext.Plain, "where": where,
+	"lasted": lasted, "shell": shellCommand, "plain": display.ErrorText, "where": where,
 	"seconds": func(s float64) time.Duration { return time.Duration(s) * time.Second },
 }
 
@@ -144,7 +143,7 @@ func withoutReordering(page []byte) []byte {
 		switch {
 		case r == '<', r == '>':
 			inTag = r == '<'
-		case !inTag && errtext.Reorders(r):
+		case !inTag && display.Reorders(r):
 			return unicode.ReplacementChar
 		}
 		return r

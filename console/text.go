@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/text/numtext"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
 )
 
 // whole converts any of the pages' integer types to int64.  Templates do not convert.
@@ -22,7 +22,7 @@ func whole(n any) int64 {
 }
 
 // number formats a number with thousands separators.
-func number(n any) string { return numtext.Grouped(strconv.FormatInt(whole(n), 10)) }
+func number(n any) string { return display.Grouped(strconv.FormatInt(whole(n), 10)) }
 
 // does returns the form of a verb that goes with n things.
 func does(n int, one, several string) string {

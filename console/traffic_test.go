@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/text/numtext"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
 )
 
 // callsOf returns calls that took so long.
@@ -127,7 +127,7 @@ func TestTexts(t *testing.T) {
 		{rate(0), "0"}, {rate(.5), "0.5"}, {rate(9.96), "10"}, {rate(12345.6), "12,346"},
 		{duration(250 * time.Microsecond), "0.25 ms"}, {duration(20 * time.Millisecond), "20 ms"}, {duration(1500 * time.Millisecond), "1.5 s"},
 		{duration(90 * time.Second), "90 s"}, {duration(time.Hour), "60 min"}, {duration(30 * time.Hour), "30 hours"}, {duration(72 * time.Hour), "3 days"},
-		{numtext.GroupedCount(1, "name"), "1 name"}, {numtext.GroupedCount(2000, "name"), "2,000 names"},
+		{display.GroupedCount(1, "name"), "1 name"}, {display.GroupedCount(2000, "name"), "2,000 names"},
 		{string(commands(`Try "pyro-cluster x <y>" & wait`)), "Try <code>pyro-cluster x &lt;y&gt;</code> &amp; wait"},
 	} {
 		if row[0] != row[1] {

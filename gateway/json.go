@@ -4,7 +4,7 @@ import (
 	"bytes"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/verbatim"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/jsonext"
 )
 
 // fromJSON reads JSON as Python does, and keeps the order of objects.
@@ -12,7 +12,7 @@ func fromJSON(text []byte) (any, error) { return python.InOrder(python.JSON{}).P
 
 // argumentsFromJSON is fromJSON for values that go on to a server.  Their floats keep the client's
 // digits, since a typed Python method may take one as a Decimal.
-func argumentsFromJSON(text []byte) (any, error) { return verbatim.ParseJSON(text) }
+func argumentsFromJSON(text []byte) (any, error) { return jsonext.ParseJSON(text) }
 
 func toJSON(value any) ([]byte, error) { return python.JSON{}.AppendValue(nil, value) }
 

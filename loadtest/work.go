@@ -18,8 +18,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/sys/sockerr"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/jsonext"
 	"github.com/pyro-cluster/pyro-cluster/internal/text/parse"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/verbatim"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/arguments"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/breakdown"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/counter"
@@ -265,8 +265,8 @@ func namePrefix(run uint64) string { return fmt.Sprintf("loadtest.%016x.", run) 
 func makeCall(_ Work, on endpoints) func(context.Context, ledger.ID) error {
 	return func(ctx context.Context, _ ledger.ID) error {
 		args := on.args.Next()
-		if digits := verbatim.Digits(args, nil); digits != nil {
-			ctx = core.WithAnnotation(ctx, verbatim.DigitsAnnotation, digits)
+		if digits := jsonext.Digits(args, nil); digits != nil {
+			ctx = core.WithAnnotation(ctx, jsonext.DigitsAnnotation, digits)
 		}
 		return on.object.Call(ctx, on.method, nil, args...)
 	}

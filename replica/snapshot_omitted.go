@@ -6,13 +6,13 @@ import (
 	"reflect"
 	"strings"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/text/jsonfields"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/jsonext"
 )
 
 // warnOfOmittedFields warns if the snapshot is the object's plain JSON, and that leaves fields out.
 // [state.verify] cannot notice this, because both snapshots that it compares lack those fields.
 func (s *state) warnOfOmittedFields() {
-	omitted := jsonfields.Omitted(reflect.TypeOf(s.object))
+	omitted := jsonext.OmittedFields(reflect.TypeOf(s.object))
 	if len(omitted) == 0 || !s.savesPlainJSON() {
 		return
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/text/numtext"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
 	"github.com/pyro-cluster/pyro-cluster/internal/text/parse"
 )
 
@@ -44,7 +44,7 @@ func exactly(names ...string) cobra.PositionalArgs {
 		if len(names) > 0 {
 			want = strings.Join(names, " ")
 		}
-		return usageError(fmt.Errorf("got %s, want %s", numtext.Count(len(args), "argument"), want), seeHelp(cmd))
+		return usageError(fmt.Errorf("got %s, want %s", display.Count(len(args), "argument"), want), seeHelp(cmd))
 	}
 }
 

@@ -16,7 +16,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster/backups"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/numtext"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
 )
 
 func newBackup(g *globals) *cobra.Command {
@@ -62,7 +62,7 @@ device, it streams the backup, so check the exit code to be sure that the backup
 				Lost []cluster.LostEvents `json:"lost"`
 			}{args[0], info.Size, info.Lost}
 			reportLost(cmd, info)
-			return g.print(summary, value, func(w io.Writer) { fmt.Fprintf(w, "saved %s, %s\n", args[0], numtext.Count(int(info.Size), "byte")) })
+			return g.print(summary, value, func(w io.Writer) { fmt.Fprintf(w, "saved %s, %s\n", args[0], display.Count(int(info.Size), "byte")) })
 		},
 	}
 	cmd.Flags().BoolVar(&noEvents, "no-events", false, "omit the events of durable topics: the topics are empty after a restore, but replicated objects keep their state")
@@ -276,7 +276,7 @@ cannot join the new one.`,
 				WithoutState []string `json:"without_state"`
 			}{dir, id.Cluster, id.Node, b.View.Count(), len(topicsOf(b.View)), reportMissingStates(cmd, b.View)}
 			return g.print(cmd.OutOrStdout(), value, func(w io.Writer) {
-				fmt.Fprintf(w, "restored %s and %s to %s: node %s of the new cluster %s\n", numtext.Count(value.Names, "name"), numtext.Count(value.Topics, "durable topic"), dir, id.Node, id.Cluster)
+				fmt.Fprintf(w, "restored %s and %s to %s: node %s of the new cluster %s\n", display.Count(value.Names, "name"), display.Count(value.Topics, "durable topic"), dir, id.Node, id.Cluster)
 			})
 		},
 	}

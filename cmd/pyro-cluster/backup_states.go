@@ -15,7 +15,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/shellword"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -91,13 +91,13 @@ func reportMissingStates(cmd *cobra.Command, v *fsm.View) []string {
 		if t.Last > 0 && t.First > t.Last {
 			object := strings.TrimPrefix(t.Name, naming.ReplicatedPrefix)
 			warn(object, fmt.Sprintf(`"pyro-cluster replicate resume %s" takes that of a server that has kept running.  `+
-				`Restarted servers of pc.serve need --allow-empty, and restarted stock servers supply their initial state`, shellword.Quote(object)))
+				`Restarted servers of pc.serve need --allow-empty, and restarted stock servers supply their initial state`, display.ShellWord(object)))
 		}
 	}
 	for object, topics := range diagnosis.ReplicatedGoObjects(v) {
 		if topics.HaveLostState(v) {
 			warn(object, fmt.Sprintf(`its replicas refuse to start.  To start it empty, remove the topics %s and %s with "pyro-cluster events remove"`,
-				shellword.Quote(topics.Log), shellword.Quote(topics.Snapshots)))
+				display.ShellWord(topics.Log), display.ShellWord(topics.Snapshots)))
 		}
 	}
 	return objects

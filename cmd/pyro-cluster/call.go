@@ -22,9 +22,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/protocol/errcode"
 	"github.com/pyro-cluster/pyro-cluster/internal/protocol/namerules"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/numtext"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/jsonext"
 	"github.com/pyro-cluster/pyro-cluster/internal/text/textfile"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/verbatim"
 )
 
 // callFlags are the flags of one call.
@@ -63,7 +63,7 @@ If a failed call definitely did not run, it is retried on another server of the 
   pyro-cluster call PYRONAME:bank interest --attr`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) < 2 {
-				return usageError(fmt.Errorf("got %s, want OBJECT METHOD [ARG...]", numtext.Count(len(args), "argument")), seeHelp(cmd))
+				return usageError(fmt.Errorf("got %s, want OBJECT METHOD [ARG...]", display.Count(len(args), "argument")), seeHelp(cmd))
 			}
 			return exclusive("attr", "oneway")(cmd, args)
 		},
@@ -139,8 +139,8 @@ func (f *callFlags) withDigits(ctx context.Context, args []any, kwargs python.Kw
 	if f.attr {
 		args = append([]any{nil}, args...) // the name of the attribute travels as the first argument
 	}
-	if digits := verbatim.Digits(args, kwargs); digits != nil {
-		return core.WithAnnotation(ctx, verbatim.DigitsAnnotation, digits)
+	if digits := jsonext.Digits(args, kwargs); digits != nil {
+		return core.WithAnnotation(ctx, jsonext.DigitsAnnotation, digits)
 	}
 	return ctx
 }
@@ -382,14 +382,14 @@ func readNumbers(v any, number numberReader) (_ any, ok bool) {
 	return v, true
 }
 
-// numberWithDigits is exactNumber, but returns a [verbatim.Number] for a float that Python would write
+// numberWithDigits is exactNumber, but returns a [jsonext.Number] for a float that Python would write
 // with other digits.
 func numberWithDigits(n json.Number) (any, bool) {
 	value, ok := exactNumber(n)
 	if _, isFloat := value.(float64); !ok || !isFloat {
 		return value, ok
 	}
-	value, err := verbatim.ParseJSON([]byte(n))
+	value, err := jsonext.ParseJSON([]byte(n))
 	return value, err == nil
 }
 

@@ -18,7 +18,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/verbatim"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/jsonext"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -37,8 +37,8 @@ func TestArguments(t *testing.T) {
 		{"05", "05"},
 		{"5 6", "5 6"},
 		{"5.0", 5.0},
-		{"1e3", verbatim.Number("1e3")},
-		{"[1.10]", []any{verbatim.Number("1.10")}},
+		{"1e3", jsonext.Number("1e3")},
+		{"[1.10]", []any{jsonext.Number("1.10")}},
 		{"1e999", "1e999"},
 		{"[1e999]", "[1e999]"},
 		{"123456789012345678901234567890", huge},

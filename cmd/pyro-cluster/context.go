@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/text/shellword"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
 )
 
 // contexts is the content of the contexts file.  A context is a set of [connectionFlags].  It holds the
@@ -113,7 +113,7 @@ func (g *globals) printDone(cmd *cobra.Command, done, name string, current bool)
 	return g.print(cmd.OutOrStdout(), map[string]string{done: name}, func(w io.Writer) {
 		fmt.Fprintf(w, "%s %s\n", done, name)
 		if done == "added" && !current {
-			fmt.Fprintf(w, "make it the current one with \"pyro-cluster context use %s\"\n", shellword.Quote(name))
+			fmt.Fprintf(w, "make it the current one with \"pyro-cluster context use %s\"\n", display.ShellWord(name))
 		}
 	})
 }

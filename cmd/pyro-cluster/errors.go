@@ -20,7 +20,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/failover"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/errtext"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -89,7 +89,7 @@ func (r reworded) Unwrap() error { return r.err }
 // changes nothing if one of the command's arguments could be mistaken for a package name.
 func withoutPackageNames(err error, args ...string) error {
 	for _, arg := range args {
-		if clause := arg + ": "; errtext.Plain(clause) != clause && (strings.Contains(arg, ": ") || strings.Contains(err.Error(), clause)) {
+		if clause := arg + ": "; display.ErrorText(clause) != clause && (strings.Contains(arg, ": ") || strings.Contains(err.Error(), clause)) {
 			return err
 		}
 	}
@@ -99,7 +99,7 @@ func withoutPackageNames(err error, args ...string) error {
 			text, remote = text[:i], text[i:]
 		}
 	}
-	return reworded{errtext.Plain(text) + remote, err}
+	return reworded{display.ErrorText(text) + remote, err}
 }
 
 // oneLine keeps untrusted text in an error, such as a remote message or a path, from adding lines or

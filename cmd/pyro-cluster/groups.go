@@ -10,9 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/errtext"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/numtext"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/shellword"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -102,7 +100,7 @@ For servers that use pc.serve or naming.Serve, a second table shows the calls of
 				return g.print(cmd.OutOrStdout(), rows, func(w io.Writer) {
 					row(w, "MEMBER", "URI", "ZONE", "WEIGHT", "ALIVE", "ACTIVE", "REASON")
 					for _, r := range rows {
-						row(w, r.Member, r.URI, r.Zone, r.Weight, r.Alive, r.works(), errtext.Plain(r.Reason))
+						row(w, r.Member, r.URI, r.Zone, r.Weight, r.Alive, r.works(), display.ErrorText(r.Reason))
 					}
 					printMemberStats(w, stats)
 				})
@@ -148,7 +146,7 @@ func (g *globals) leave(cmd *cobra.Command, group, member string) error {
 			return err
 		}
 		if !left {
-			hint := fmt.Sprintf(`see "pyro-cluster ns members %s"`, shellword.Quote(group))
+			hint := fmt.Sprintf(`see "pyro-cluster ns members %s"`, display.ShellWord(group))
 			return &failure{exitNotFound, fmt.Errorf("group %s has no member %s", group, member), hint}
 		}
 		if after := healthOf(ctx, c, group); before.Primary && !after.Primary && after.Members > 0 {
@@ -172,7 +170,7 @@ func (g *globals) leaveDead(cmd *cobra.Command, group string) error {
 			Group string `json:"group"`
 			Left  int    `json:"left"`
 		}{group, n}
-		return g.print(cmd.OutOrStdout(), value, func(w io.Writer) { fmt.Fprintf(w, "%s left %s\n", numtext.Count(n, "dead member"), group) })
+		return g.print(cmd.OutOrStdout(), value, func(w io.Writer) { fmt.Fprintf(w, "%s left %s\n", display.Count(n, "dead member"), group) })
 	})
 }
 

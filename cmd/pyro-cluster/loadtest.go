@@ -14,7 +14,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/numtext"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
 	"github.com/pyro-cluster/pyro-cluster/loadtest"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
 )
@@ -141,7 +141,7 @@ Flags override the file. Report files, and the flags specific to "loadtest capac
 
 func optionalTarget(cmd *cobra.Command, args []string) error {
 	if _, targets := splitScript(args); len(targets) > 1 {
-		return usageError(fmt.Errorf("got %s, want at most SCRIPT.py and TARGET", numtext.Count(len(args), "argument")), seeHelp(cmd))
+		return usageError(fmt.Errorf("got %s, want at most SCRIPT.py and TARGET", display.Count(len(args), "argument")), seeHelp(cmd))
 	}
 	return nil
 }
@@ -478,7 +478,7 @@ if the other generators have none. The reports are aligned using the clocks of t
 		Example: `  pyro-cluster loadtest merge generator1.json generator2.json --json both.json --html both.html`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) < 2 {
-				return usageError(fmt.Errorf("got %s, want two reports or more", numtext.Count(len(args), "argument")), seeHelp(cmd))
+				return usageError(fmt.Errorf("got %s, want two reports or more", display.Count(len(args), "argument")), seeHelp(cmd))
 			}
 			return nil
 		},

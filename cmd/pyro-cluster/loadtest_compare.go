@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/text/numtext"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
 )
 
@@ -33,7 +33,7 @@ B also counts as worse if it was cut short, for example by a crash, and A was no
   pyro-cluster loadtest compare yesterday.json today.json`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if a, b := comparedSides(args); len(a) == 0 || len(b) == 0 {
-				return usageError(fmt.Errorf("got %s, want two reports, or two lists of reports with vs between them", numtext.Count(len(args), "argument")), seeHelp(cmd))
+				return usageError(fmt.Errorf("got %s, want two reports, or two lists of reports with vs between them", display.Count(len(args), "argument")), seeHelp(cmd))
 			}
 			return nil
 		},

@@ -19,8 +19,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/protocol/errcode"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/numtext"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/shellword"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -282,7 +281,7 @@ func (rm remover) removeName(name string) error {
 		if !removed {
 			if isReplicated(ctx, c, name) {
 				return &failure{exitNotFound, fmt.Errorf("%s is a replicated object, and no registered name", name),
-					fmt.Sprintf(`"pyro-cluster replicate end %s" ends it, and deletes its saved state`, shellword.Quote(name))}
+					fmt.Sprintf(`"pyro-cluster replicate end %s" ends it, and deletes its saved state`, display.ShellWord(name))}
 			}
 			return &failure{exitNotFound, fmt.Errorf("unknown name: %s", name), `see "pyro-cluster ns list"`}
 		}
@@ -304,7 +303,7 @@ func (rm remover) printRemoved(n int) error {
 	value := struct {
 		Removed int `json:"removed"`
 	}{n}
-	return rm.g.print(rm.cmd.OutOrStdout(), value, func(w io.Writer) { fmt.Fprintf(w, "removed %s\n", numtext.Count(n, "name")) })
+	return rm.g.print(rm.cmd.OutOrStdout(), value, func(w io.Writer) { fmt.Fprintf(w, "removed %s\n", display.Count(n, "name")) })
 }
 
 func (rm remover) removeMatching(q naming.Query, yes bool) error {
@@ -342,7 +341,7 @@ func (rm remover) confirmRemoval(q naming.Query) error {
 	if err != nil {
 		return err
 	}
-	what := numtext.Count(found, "name")
+	what := display.Count(found, "name")
 	if hidden {
 		what += ", and all matching names that you may not look up"
 	} else if found == 0 {
@@ -406,7 +405,7 @@ func newNSSetMetadata(g *globals) *cobra.Command {
 					Name string   `json:"name"`
 					Tags []string `json:"tags"`
 				}{name, append([]string{}, tags...)}
-				return g.print(cmd.OutOrStdout(), value, func(w io.Writer) { fmt.Fprintf(w, "%s has %s\n", name, numtext.Count(len(tags), "tag")) })
+				return g.print(cmd.OutOrStdout(), value, func(w io.Writer) { fmt.Fprintf(w, "%s has %s\n", name, display.Count(len(tags), "tag")) })
 			})
 		},
 	}

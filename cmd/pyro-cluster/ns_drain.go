@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/protocol/errcode"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/shellword"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -37,7 +37,7 @@ func newNSResume(g *globals) *cobra.Command {
 func (g *globals) setDrained(drained bool, said string) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		group, member := args[0], args[1]
-		hint := fmt.Sprintf(`see "pyro-cluster ns members %s"`, shellword.Quote(group))
+		hint := fmt.Sprintf(`see "pyro-cluster ns members %s"`, display.ShellWord(group))
 		return g.withClient(cmd, func(ctx context.Context, c *naming.Client) error {
 			known, err := c.SetDrained(ctx, group, member, drained)
 			switch {

@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/numtext"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
 	"github.com/pyro-cluster/pyro-cluster/internal/text/textfile"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
@@ -84,7 +84,7 @@ func (im importer) registerFrom(cmd *cobra.Command, path string) error {
 		refused++
 	}
 	if refused > 0 {
-		return &failure{exitFailed, fmt.Errorf("%s not registered", numtext.Count(refused, "name")), "see the lines above"}
+		return &failure{exitFailed, fmt.Errorf("%s not registered", display.Count(refused, "name")), "see the lines above"}
 	}
 	return nil
 }

@@ -16,7 +16,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/escape"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/introspect"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/errtext"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -113,7 +113,7 @@ func row(w io.Writer, cells ...any) {
 }
 
 func printable(r rune) rune {
-	if unicode.IsControl(r) || errtext.Reorders(r) { // some terminals also obey control characters beyond ASCII
+	if unicode.IsControl(r) || display.Reorders(r) { // some terminals also obey control characters beyond ASCII
 		return '\uFFFD'
 	}
 	return r

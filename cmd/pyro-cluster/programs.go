@@ -24,7 +24,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/authn"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/introspect"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/numtext"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
 )
 
 // The commands in this file have their own packages, which are released API.  Each package declares
@@ -111,7 +111,7 @@ func newEvents(g *globals) *cobra.Command {
 // exportsProgram is for "ns export" and "ns import".
 func (g *globals) exportsProgram() exports.Program {
 	return exports.Program{
-		Connect: g.withClient, Client: g.client, Backup: g.readOrTakeBackup, Print: g.print, Exactly: exactly, URI: parseURI, Count: numtext.Count,
+		Connect: g.withClient, Client: g.client, Backup: g.readOrTakeBackup, Print: g.print, Exactly: exactly, URI: parseURI, Count: display.Count,
 		File: fileError, Failed: failWith(exitFailed), Answer: func(err error) error { return namingError(err, g.nodes) },
 	}
 }

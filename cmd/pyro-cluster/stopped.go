@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/shellword"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
 )
 
 // stoppedRow is the data directory of a stopped node as it is printed.
@@ -211,6 +211,6 @@ func (r *recovery) explain() string {
 	}
 	fmt.Fprintf(&b, `%s is now that of node %s, the first of the new cluster %s.  The old data is in %s.
 Start it with "pyro-cluster server --data-dir %s".  Give all other nodes empty directories, and its address in --join.
-`, r.Chosen, r.Node, r.Cluster, r.OldData, shellword.Quote(filepath.ToSlash(r.Chosen)))
+`, r.Chosen, r.Node, r.Cluster, r.OldData, display.ShellWord(filepath.ToSlash(r.Chosen)))
 	return b.String()
 }

@@ -11,7 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/limits"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/verbatim"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/jsonext"
 )
 
 // JSON is JSON as Python's json module reads and writes it: with NaN, Infinity and -Infinity, and
@@ -52,7 +52,7 @@ var jsonFormat = format{
 }
 
 func writeVerbatim(w *writer, v any) bool {
-	number, ok := v.(verbatim.Number)
+	number, ok := v.(jsonext.Number)
 	if ok {
 		w.raw(string(number))
 	}
@@ -152,11 +152,11 @@ func (jsonParts) end(w *writer, c container, _, _ int) {
 
 type jsonReader struct {
 	*textReader
-	keepsDigits bool // see verbatim.ParseJSON
+	keepsDigits bool // see jsonext.ParseJSON
 }
 
 func init() {
-	verbatim.ParseJSON = func(data []byte) (any, error) { return readJSON(data, true, true) }
+	jsonext.ParseJSON = func(data []byte) (any, error) { return readJSON(data, true, true) }
 }
 
 func parseJSON(data []byte, ordered bool) (any, error) { return readJSON(data, ordered, false) }
@@ -313,7 +313,7 @@ func (r jsonReader) number() (any, error) {
 		return number, err
 	}
 	if math.IsInf(number, 0) || !bytes.Equal(appendFloat(nil, number), text) {
-		return verbatim.Number(text), nil
+		return jsonext.Number(text), nil
 	}
 	return number, nil
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/client/leaderwrite"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/nodetitle"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
 	"github.com/pyro-cluster/pyro-cluster/internal/wait/deadline"
 )
 
@@ -74,8 +74,8 @@ func (d *durable) run(ctx context.Context, c fsm.Command) (fsm.Result, error) {
 
 // fullNode returns the display name of the node that made a command fail with fsm.DiskFull.
 func (d *durable) fullNode(r fsm.Result) string {
-	return nodetitle.ByID(r.Text, d.cluster.LocalView().Nodes(), func(n fsm.Node) nodetitle.Node {
-		return nodetitle.Node{ID: n.ID, Name: n.Name, PyroAddress: n.PyroAddress}
+	return display.NodeTitleByID(r.Text, d.cluster.LocalView().Nodes(), func(n fsm.Node) display.Node {
+		return display.Node{ID: n.ID, Name: n.Name, PyroAddress: n.PyroAddress}
 	})
 }
 

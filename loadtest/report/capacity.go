@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/text/numtext"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
 )
 
 // CapacitySchema is the version of the JSON of a [Capacity].
@@ -175,7 +175,7 @@ func (c *Capacity) title() string { return cmp.Or(c.Name, c.Target.Kind+" "+c.Ta
 func (c *Capacity) caveats() []string {
 	var caveats []string
 	if c.Target.Kind == "spawned" {
-		caveats = append(caveats, "The generator and the spawned target shared "+numtext.GroupedCount(c.Environment.CPUs, "CPU")+".")
+		caveats = append(caveats, "The generator and the spawned target shared "+display.GroupedCount(c.Environment.CPUs, "CPU")+".")
 	}
 	if len(c.Load.Clients) > 0 {
 		caveats = append(caveats, "Each Python client is one process, which may saturate before the target does.")

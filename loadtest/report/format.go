@@ -6,7 +6,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/text/numtext"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
 )
 
 // formatMicros formats a time with three digits: "6.10 ms".
@@ -38,18 +38,18 @@ func digits(f float64) string {
 	case f < 99.95:
 		decimals = 1
 	}
-	return numtext.Grouped(strconv.FormatFloat(f, 'f', decimals, 64))
+	return display.Grouped(strconv.FormatFloat(f, 'f', decimals, 64))
 }
 
 // formatRate writes calls per second, without the unit.
 func formatRate(f float64) string { return digits(f) }
 
-func formatInt(n int64) string { return numtext.Grouped(strconv.FormatInt(n, 10)) }
+func formatInt(n int64) string { return display.Grouped(strconv.FormatInt(n, 10)) }
 
 // formatNumber formats an integer in full, and any other number as digits does.
 func formatNumber(f float64) string {
 	if f == math.Trunc(f) {
-		return numtext.Grouped(strconv.FormatFloat(f, 'f', -1, 64))
+		return display.Grouped(strconv.FormatFloat(f, 'f', -1, 64))
 	}
 	return digits(f)
 }

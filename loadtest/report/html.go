@@ -12,8 +12,7 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/text/errtext"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/numtext"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
 )
 
 //go:embed assets/*.html.tmpl assets/page.css assets/page.js assets/uPlot.iife.min.js assets/uPlot.min.css assets/LICENSE.uPlot
@@ -102,7 +101,7 @@ func (p pageParts) write(w io.Writer, name string, data any) error {
 // withoutReordering replaces bidirectional control characters, with which a name or an error could
 // reverse the text around it.
 func withoutReordering(r rune) rune {
-	if errtext.Reorders(r) {
+	if display.Reorders(r) {
 		return unicode.ReplacementChar
 	}
 	return r
@@ -236,7 +235,7 @@ func (r *Report) facts() []fact {
 func machine(e Environment) string {
 	text := strings.TrimSpace(e.CPU + " " + e.Arch)
 	if e.CPUs > 0 {
-		text += ", " + numtext.GroupedCount(e.CPUs, "CPU")
+		text += ", " + display.GroupedCount(e.CPUs, "CPU")
 	}
 	return strings.TrimPrefix(text, ", ")
 }

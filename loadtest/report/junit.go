@@ -6,7 +6,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/text/numtext"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
 )
 
 // junitSuite is a test suite in the XML format of JUnit, which CI systems show.
@@ -98,7 +98,7 @@ func (s *junitSuite) addScript(script *Script) {
 		for _, w := range script.WrongAnswers {
 			if w.Task == task.Name {
 				assert := strings.TrimSuffix(w.Code+": "+w.Message, ": ")
-				failed = append(failed, fmt.Sprintf("%s at %s:%d: %s", numtext.GroupedCount(int(w.Count), "wrong answer"), w.File, w.Line, assert))
+				failed = append(failed, fmt.Sprintf("%s at %s:%d: %s", display.GroupedCount(int(w.Count), "wrong answer"), w.File, w.Line, assert))
 			}
 		}
 		s.add("asserts of "+task.Name, len(failed) == 0, strings.Join(failed, "\n"))

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/text/numtext"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
 )
 
 // Script holds what only a run of a Python script has.  Each of its tasks is also a [Work].
@@ -77,7 +77,7 @@ func (s *Script) failure() string {
 	}
 	var reasons []string
 	if n := s.wrongCount(); n > 0 {
-		reasons = append(reasons, numtext.GroupedCount(int(n), "wrong answer"))
+		reasons = append(reasons, display.GroupedCount(int(n), "wrong answer"))
 	}
 	for _, c := range s.Checks {
 		if !c.OK {

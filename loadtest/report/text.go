@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/text/numtext"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
 )
 
 // WriteText writes the summary for the end of a run: the requested load, a table of phases,
@@ -126,12 +126,12 @@ func (l Load) describe() string {
 	if l.WarmupS > 0 {
 		parts[0] += " after " + seconds(l.WarmupS) + " of warm-up"
 	}
-	parts = append(parts, numtext.GroupedCount(l.Callers, "caller"))
+	parts = append(parts, display.GroupedCount(l.Callers, "caller"))
 	if len(l.Clients) > 0 {
 		parts = append(parts, "clients "+strings.Join(l.Clients, ","))
 	}
 	if l.Connections > 0 {
-		parts = append(parts, numtext.GroupedCount(l.Connections, "connection")+" to each member")
+		parts = append(parts, display.GroupedCount(l.Connections, "connection")+" to each member")
 	}
 	if len(l.Works) > 0 {
 		parts = append(parts, "workload "+strings.Join(l.Works, ","))
@@ -143,7 +143,7 @@ func (l Load) describe() string {
 		parts = append(parts, "serializer "+l.Serializer)
 	}
 	if l.Generators > 1 {
-		parts = append(parts, numtext.GroupedCount(l.Generators, "generator"))
+		parts = append(parts, display.GroupedCount(l.Generators, "generator"))
 	}
 	return strings.Join(parts, "; ")
 }

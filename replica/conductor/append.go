@@ -7,7 +7,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/nodetitle"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
 )
 
 // appender appends the calls of one node to the log of one object.  Calls that arrive while a
@@ -105,7 +105,7 @@ func (s *Service) appendAll(ctx context.Context, object string, records []fsm.Ne
 
 // fullNode returns the display name of the node that made a command fail with fsm.DiskFull.
 func (s *Service) fullNode(r fsm.Result) string {
-	return nodetitle.ByID(r.Text, s.cluster.LocalView().Nodes(), func(n fsm.Node) nodetitle.Node {
-		return nodetitle.Node{ID: n.ID, Name: n.Name, PyroAddress: n.PyroAddress}
+	return display.NodeTitleByID(r.Text, s.cluster.LocalView().Nodes(), func(n fsm.Node) display.Node {
+		return display.Node{ID: n.ID, Name: n.Name, PyroAddress: n.PyroAddress}
 	})
 }

@@ -9,7 +9,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/protocol/varint"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/shellword"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
 )
 
 // The events that calls publish go through a transactional outbox, which is a durable topic beside the
@@ -117,7 +117,7 @@ func (s *Service) obstacleTo(ctx context.Context, view *fsm.View, topic, who str
 	if _, exists := view.Topic(topic); !exists {
 		return &obstacle{
 			reason: fmt.Sprintf("the durable topic %s does not exist", topic),
-			remedy: fmt.Sprintf(`Create it again with "pyro-cluster events create %s"`, shellword.Quote(topic)),
+			remedy: fmt.Sprintf(`Create it again with "pyro-cluster events create %s"`, display.ShellWord(topic)),
 		}
 	}
 	if guard, ok := s.opts.Guard.(identities); ok {

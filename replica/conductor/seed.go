@@ -12,7 +12,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/sys/sockerr"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/shellword"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
 )
 
 // seedTimeout is how long members may take to return their initial states.
@@ -94,7 +94,7 @@ func (v *supervisor) seed(ctx context.Context, s *settings, members []endpoint, 
 	}
 	if s.StateLost && !s.AllowEmpty {
 		return permanentError{fmt.Errorf(`the backup lacks its state, and no server that has kept running has joined: `+
-			`restore a backup that has the state, or start it empty with "pyro-cluster replicate resume %s --allow-empty"`, shellword.Quote(v.object))}
+			`restore a backup that has the state, or start it empty with "pyro-cluster replicate resume %s --allow-empty"`, display.ShellWord(v.object))}
 	}
 	return v.seedFromFirst(ctx, d, members, term, false)
 }

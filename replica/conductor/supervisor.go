@@ -14,7 +14,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/memberstats"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/shellword"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
 	"github.com/pyro-cluster/pyro-cluster/internal/wait/backoff"
 	"github.com/pyro-cluster/pyro-cluster/internal/wait/deadline"
 )
@@ -352,7 +352,7 @@ func (v *supervisor) isOutdated() bool {
 }
 
 func suspendedText(object string) string {
-	return fmt.Sprintf(`suspended, as after a restore: "pyro-cluster replicate resume %s" sets its members to the saved state`, shellword.Quote(object))
+	return fmt.Sprintf(`suspended, as after a restore: "pyro-cluster replicate resume %s" sets its members to the saved state`, display.ShellWord(object))
 }
 
 func suspendedWithoutStateText(object string, d *Definition) string {
@@ -360,7 +360,7 @@ func suspendedWithoutStateText(object string, d *Definition) string {
 	if d.isOfPackage(object) {
 		source = "the state of a server that has kept running, and starts it empty only with --allow-empty"
 	}
-	return fmt.Sprintf(`suspended after a restore from a backup that lacks its state: "pyro-cluster replicate resume %s" takes %s`, shellword.Quote(object), source)
+	return fmt.Sprintf(`suspended after a restore from a backup that lacks its state: "pyro-cluster replicate resume %s" takes %s`, display.ShellWord(object), source)
 }
 
 func (v *supervisor) status() *Status {

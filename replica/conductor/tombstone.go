@@ -9,7 +9,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/shellword"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
 )
 
 // The first server of pc.serve that joins creates its object, and supplies the first state.  After an
@@ -78,7 +78,7 @@ func (s *Service) viewAfterEnd(ctx context.Context, object string) (*fsm.View, e
 		view, err = s.cluster.Next(ctx, view.Revision())
 		if err != nil {
 			return nil, python.PyroError.New(`the end of %s has not finished: repeat "pyro-cluster replicate end %s", or undo it with "pyro-cluster replicate resume %[2]s"`,
-				object, shellword.Quote(object))
+				object, display.ShellWord(object))
 		}
 	}
 	return view, nil

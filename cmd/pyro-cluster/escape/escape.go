@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/text/errtext"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
 )
 
 // String returns s with control characters and invalid UTF-8 escaped.
@@ -26,7 +26,7 @@ func appendEscaped(out, text []byte) []byte {
 		switch {
 		case r == utf8.RuneError && size == 1: // some terminals obey the bytes 0x80 to 0x9f
 			out = fmt.Appendf(out, `\x%02x`, text[0])
-		case errtext.Reorders(r):
+		case display.Reorders(r):
 			out = fmt.Appendf(out, `\u%04x`, r)
 		case !unicode.IsControl(r), r == '\t', r == '\n', r == '\r' && len(text) > 1 && text[1] == '\n':
 			out = append(out, text[:size]...)

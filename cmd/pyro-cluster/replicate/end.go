@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/shellword"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
 	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
 )
 
@@ -126,7 +126,7 @@ func (p Program) hasStateOfPackage(cmd *cobra.Command, name string) bool {
 // warnOfSuspension warns that the object may be left suspended.  An interrupted "replicate end", as
 // by Ctrl-C, cannot know how far it got.
 func warnOfSuspension(cmd *cobra.Command, name string) {
-	fmt.Fprintf(cmd.ErrOrStderr(), "%s may be suspended: repeat this command, or start it again with \"pyro-cluster replicate resume %s\"\n", name, shellword.Quote(name))
+	fmt.Fprintf(cmd.ErrOrStderr(), "%s may be suspended: repeat this command, or start it again with \"pyro-cluster replicate resume %s\"\n", name, display.ShellWord(name))
 }
 
 // rescue suspends an object and writes its state.  It returns the path, or "" if there is no state.

@@ -19,8 +19,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/errtext"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/shellword"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
 	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
 )
 
@@ -201,12 +200,12 @@ func (p Program) status(cmd *cobra.Command, method string, args ...any) error {
 			if m.Primary {
 				state += ", primary"
 			}
-			fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%s\n", m.URI, state, m.Since.Format(time.RFC3339), m.Behind, errtext.Plain(m.Trouble))
+			fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%s\n", m.URI, state, m.Since.Format(time.RFC3339), m.Behind, display.ErrorText(m.Trouble))
 		}
 		if primary, isHung := s.HungPrimary(); isHung {
-			fmt.Fprintf(w, "the primary %s seems hung: restart it if it is frozen.  If a call keeps it busy, \"pyro-cluster replicate skip %s\" drops that call\n", primary.URI, shellword.Quote(s.Object))
+			fmt.Fprintf(w, "the primary %s seems hung: restart it if it is frozen.  If a call keeps it busy, \"pyro-cluster replicate skip %s\" drops that call\n", primary.URI, display.ShellWord(s.Object))
 		} else if b := s.Blocked; b != nil {
-			fmt.Fprintf(w, "a call of %s has blocked the object since %s: \"pyro-cluster replicate skip %s\" drops it\n", b.Method, b.Since.Format(time.RFC3339), shellword.Quote(s.Object))
+			fmt.Fprintf(w, "a call of %s has blocked the object since %s: \"pyro-cluster replicate skip %s\" drops it\n", b.Method, b.Since.Format(time.RFC3339), display.ShellWord(s.Object))
 		}
 		if e := s.Waiting; e != nil {
 			fmt.Fprintf(w, "committed events wait (%d), because %s.  %s\n", e.Count, e.Reason, e.Remedy)

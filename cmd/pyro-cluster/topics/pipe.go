@@ -15,7 +15,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/events"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/errtext"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
 	"github.com/pyro-cluster/pyro-cluster/internal/text/textfile"
 )
 
@@ -183,7 +183,7 @@ func (p *pipe) warn(text string) {
 }
 
 // reason returns the text of an error for a warning.
-func (p *pipe) reason(err error) string { return p.Text(errtext.Plain(err.Error())) }
+func (p *pipe) reason(err error) string { return p.Text(display.ErrorText(err.Error())) }
 
 // limited returns the context for one wait.
 func (p *pipe) limited(ctx context.Context) (context.Context, context.CancelFunc) {

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pyro-cluster/pyro-cluster/events"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/numtext"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
 )
 
 // requeued is the result of "events requeue" in JSON.
@@ -56,7 +56,7 @@ only to connecting.`,
 				result, err := c.Requeue(ctx, args[0], durable, id)
 				switch {
 				case err != nil && result.Jobs > 0:
-					return fmt.Errorf("after %s: %w", numtext.Count(result.Jobs, "requeued job"), err)
+					return fmt.Errorf("after %s: %w", display.Count(result.Jobs, "requeued job"), err)
 				case errors.Is(err, events.ErrUnknownSubscription):
 					return fmt.Errorf("%w %q: %s", err, durable, describeGroups(topic.Subscriptions))
 				case err != nil:
@@ -86,11 +86,11 @@ func describeGroups(groups []events.SubscriptionStatus) string {
 }
 
 func printRequeued(w io.Writer, result events.Requeued) {
-	fmt.Fprintln(w, "requeued", numtext.Count(result.Jobs, "job"))
+	fmt.Fprintln(w, "requeued", display.Count(result.Jobs, "job"))
 	if result.Earlier > 0 {
-		fmt.Fprintf(w, "left %s that had been requeued before\n", numtext.Count(result.Earlier, "letter"))
+		fmt.Fprintf(w, "left %s that had been requeued before\n", display.Count(result.Earlier, "letter"))
 	}
 	if result.Old > 0 {
-		fmt.Fprintf(w, "left %s from before release 0.6: requeue each with --id, which \"events replay -o json\" shows\n", numtext.Count(result.Old, "letter"))
+		fmt.Fprintf(w, "left %s from before release 0.6: requeue each with --id, which \"events replay -o json\" shows\n", display.Count(result.Old, "letter"))
 	}
 }

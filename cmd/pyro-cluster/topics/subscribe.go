@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pyro-cluster/pyro-cluster/events"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/numtext"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
 )
 
 // subFlags are the flags of "events sub".
@@ -295,7 +295,7 @@ func (p Program) printLetter(w io.Writer, e *events.Event) error {
 	if e.Letter.ID != "" {
 		summary += ", job " + e.Letter.ID
 	}
-	summary += ", " + numtext.Count(e.Letter.Attempts, "attempt")
+	summary += ", " + display.Count(e.Letter.Attempts, "attempt")
 	lines := slices.AppendSeq([]string{summary}, strings.Lines(e.Letter.Error))
 	for _, line := range lines {
 		if _, err := fmt.Fprintf(w, "    %s\n", p.Text(strings.TrimRight(line, "\r\n"))); err != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/pyro-cluster/pyro-cluster/events"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/numtext"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
 )
 
 // Program holds the dependencies that the main program supplies.
@@ -257,7 +257,7 @@ receive the dropped events.  An offset beyond the end of the topic is an error. 
 				if err != nil {
 					return p.explainOffset("--before", err)
 				}
-				return p.Print(cmd.OutOrStdout(), map[string]int{"purged": n}, func(w io.Writer) { fmt.Fprintln(w, "purged", numtext.Count(n, "event")) })
+				return p.Print(cmd.OutOrStdout(), map[string]int{"purged": n}, func(w io.Writer) { fmt.Fprintln(w, "purged", display.Count(n, "event")) })
 			})
 		},
 	}

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/text/numtext"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -43,7 +43,7 @@ func unconfirmedNotes(servers map[string][]string) (notes []string) {
 	const advice = "Serve with acl=True, or in Go with both Authenticate and Intercept of an acl.Guard.  If you do, check that the nodes can connect"
 	for i, name := range slices.Sorted(maps.Keys(servers)) {
 		if i == maxListed {
-			return append(notes, fmt.Sprintf("Direct calls of %s may bypass the ACL.  %s", numtext.Count(len(servers)-i, "more name"), checkOne))
+			return append(notes, fmt.Sprintf("Direct calls of %s may bypass the ACL.  %s", display.Count(len(servers)-i, "more name"), checkOne))
 		}
 		notes = append(notes, fmt.Sprintf("Direct calls of %q may bypass the ACL: %s did not confirm enforcing it.  %s", name, quotedList(servers[name]), advice))
 	}

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/text/numtext"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -63,9 +63,9 @@ func isRenewed(c Certificate, all []Certificate) bool {
 func TimeLeft(d time.Duration) string {
 	switch {
 	case d >= 48*time.Hour:
-		return numtext.Count(int(d.Hours()/24), "day")
+		return display.Count(int(d.Hours()/24), "day")
 	case d >= 2*time.Hour:
-		return numtext.Count(int(d.Hours()), "hour")
+		return display.Count(int(d.Hours()), "hour")
 	}
-	return numtext.Count(int(d.Minutes()), "minute")
+	return display.Count(int(d.Minutes()), "minute")
 }

@@ -9,9 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/text/errtext"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/numtext"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/shellword"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -96,10 +94,10 @@ func Troubles(rows []Node) []string {
 	for _, r := range rows {
 		switch {
 		case !r.Alive:
-			all = append(all, fmt.Sprintf("%s is unreachable: %s", r.ID, errtext.Plain(r.Reason)))
+			all = append(all, fmt.Sprintf("%s is unreachable: %s", r.ID, display.ErrorText(r.Reason)))
 			continue
 		case !r.Ready:
-			all = append(all, fmt.Sprintf("%s is not ready: %s", r.ID, errtext.Plain(r.Reason)))
+			all = append(all, fmt.Sprintf("%s is not ready: %s", r.ID, display.ErrorText(r.Reason)))
 		}
 		if len(r.UnreachedBy) > 0 {
 			all = append(all, fmt.Sprintf("%s is unreachable from %s", r.ID, strings.Join(r.UnreachedBy, ", ")))
@@ -222,7 +220,7 @@ func (r Node) IsDrained() bool { return r.Alive && !r.Ready && strings.HasPrefix
 
 // addNode adds the problems of one node.
 func (s *Status) addNode(r *Node, rows []Node) {
-	name, reason := r.title(), errtext.Plain(r.Reason)
+	name, reason := r.title(), display.ErrorText(r.Reason)
 	unreachedBy := strings.Join(s.witnesses(r, rows), ", ")
 	checkNetwork := "Check the network between them, port " + r.RaftAddress
 	switch {
@@ -231,12 +229,12 @@ func (s *Status) addNode(r *Node, rows []Node) {
 		s.add(name+" was told to stop, and waits until the other nodes have a quorum without it",
 			"If a node is down, bring it back before --quorum-wait ends.  One that has just got a new IP address counts after 35 s")
 	case r.IsDrained() && unreachedBy == "":
-		s.note(`%s was %s.  Undo that with "pyro-cluster cluster undrain %s"`, name, r.Reason, shellword.Quote(name))
+		s.note(`%s was %s.  Undo that with "pyro-cluster cluster undrain %s"`, name, r.Reason, display.ShellWord(name))
 	case !r.Alive && s.MayFail < 0: // without a quorum it can be neither replaced nor removed
 		s.add(fmt.Sprintf("%s is unreachable: %s", name, reason), "Start it with its data directory")
 	case !r.Alive:
 		s.add(fmt.Sprintf("%s is unreachable: %s", name, reason),
-			fmt.Sprintf(`Start it.  If it is permanently lost, start a replacement with --join, or run "pyro-cluster cluster remove %s"`, shellword.Quote(r.ID)))
+			fmt.Sprintf(`Start it.  If it is permanently lost, start a replacement with --join, or run "pyro-cluster cluster remove %s"`, display.ShellWord(r.ID)))
 	case !r.Ready && unreachedBy != "":
 		s.add(fmt.Sprintf("%s is not ready, and is unreachable from %s", name, unreachedBy), checkNetwork)
 	case !r.Ready:
@@ -301,7 +299,7 @@ func (s *Status) Conclude(rows []Node) {
 	s.putOutagesFirst()
 	s.OK = len(s.Problems) == 0
 	if !s.OK {
-		s.Summary = numtext.Count(len(s.Causes()), "problem")
+		s.Summary = display.Count(len(s.Causes()), "problem")
 		return
 	}
 	leader := s.Leader
@@ -310,7 +308,7 @@ func (s *Status) Conclude(rows []Node) {
 			leader = r.title()
 		}
 	}
-	s.Summary = fmt.Sprintf("%s: %s is the leader of %s, of which %d may fail.", s.Headline(), leader, numtext.Count(s.Voters, "node"), s.MayFail)
+	s.Summary = fmt.Sprintf("%s: %s is the leader of %s, of which %d may fail.", s.Headline(), leader, display.Count(s.Voters, "node"), s.MayFail)
 }
 
 // Headline returns how the summary begins.
@@ -319,7 +317,7 @@ func (s *Status) Headline() string {
 	case !s.OK:
 		return s.Summary
 	case len(s.Notes) > 0:
-		return "Running, with " + numtext.Count(len(s.Notes), "note")
+		return "Running, with " + display.Count(len(s.Notes), "note")
 	}
 	return "All is well"
 }

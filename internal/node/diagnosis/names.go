@@ -4,28 +4,28 @@ import (
 	"slices"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/nodetitle"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
 // Title returns what operators call a node.
 func Title(node naming.NodeInfo, all []naming.NodeInfo) string {
-	others := make([]nodetitle.Node, len(all))
+	others := make([]display.Node, len(all))
 	for i := range all {
 		others[i] = identify(all[i])
 	}
-	return nodetitle.Of(identify(node), others)
+	return display.NodeTitle(identify(node), others)
 }
 
 // TitleIn is [Title] for the node with that id.
 func TitleIn(v *fsm.View, id string) string {
-	return nodetitle.ByID(id, v.Nodes(), func(n fsm.Node) nodetitle.Node {
-		return nodetitle.Node{ID: n.ID, Name: n.Name, PyroAddress: n.PyroAddress}
+	return display.NodeTitleByID(id, v.Nodes(), func(n fsm.Node) display.Node {
+		return display.Node{ID: n.ID, Name: n.Name, PyroAddress: n.PyroAddress}
 	})
 }
 
-func identify(n naming.NodeInfo) nodetitle.Node {
-	return nodetitle.Node{ID: n.ID, Name: n.Name, PyroAddress: n.PyroAddress}
+func identify(n naming.NodeInfo) display.Node {
+	return display.Node{ID: n.ID, Name: n.Name, PyroAddress: n.PyroAddress}
 }
 
 // Find returns the index of the node that an operator means by an id, a name, an address or a host.

@@ -9,7 +9,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/memberstats"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/shellword"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -27,7 +27,7 @@ func (c *checker) checkMembers(v *fsm.View) {
 		if m.Problem != "" && slices.ContainsFunc(g.Members, func(x fsm.Member) bool { return x.URI == m.URI && x.Health == fsm.Alive }) {
 			c.report(naming.Condition{
 				Kind: memberKinds[m.Problem], Object: m.Group, What: fmt.Sprintf("The member %.200s of %s is %s: %s", m.URI, m.Group, m.Problem, m.Evidence),
-				Do: fmt.Sprintf(`"pyro-cluster ns members %s" shows its latest error.  Restart it, or take it out of service with "pyro-cluster ns drain"`, shellword.Quote(m.Group)),
+				Do: fmt.Sprintf(`"pyro-cluster ns members %s" shows its latest error.  Restart it, or take it out of service with "pyro-cluster ns drain"`, display.ShellWord(m.Group)),
 			})
 		}
 	}

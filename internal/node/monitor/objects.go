@@ -10,8 +10,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/errtext"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/shellword"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
 )
@@ -57,7 +56,7 @@ func (c *checker) checkUnready(g *fsm.Group) {
 		if m.IsUnready() && !m.IsDrained() && time.Since(time.Unix(0, m.Since)) >= unreadyGrace {
 			c.report(naming.Condition{
 				Kind: diagnosis.MemberUnready, Object: g.Name,
-				What: fmt.Sprintf("The member %.200s of %s is unready: %.300s", m.URI, g.Name, errtext.Plain(strings.TrimPrefix(m.Reason, fsm.UnreadyPrefix))),
+				What: fmt.Sprintf("The member %.200s of %s is unready: %.300s", m.URI, g.Name, display.ErrorText(strings.TrimPrefix(m.Reason, fsm.UnreadyPrefix))),
 				Do:   "Read its log.  It gets calls again when its health check passes",
 			})
 		}
@@ -72,7 +71,7 @@ func (c *checker) checkExpired(v *fsm.View) {
 			c.report(naming.Condition{
 				Kind: diagnosis.GroupExpired, Object: g.Name,
 				What: fmt.Sprintf("All servers of %s have died; the last, %.200s, expired at %s", g.Name, g.LastMember, time.Unix(0, g.Since).UTC().Format(time.RFC3339)),
-				Do:   fmt.Sprintf(`Start a server, or retire the service with "pyro-cluster ns remove %s"`, shellword.Quote(g.Name)),
+				Do:   fmt.Sprintf(`Start a server, or retire the service with "pyro-cluster ns remove %s"`, display.ShellWord(g.Name)),
 			})
 		}
 	}
@@ -107,12 +106,12 @@ func (c *checker) checkReplicas(v *fsm.View) {
 		if topics.HaveLostState(v) {
 			c.report(naming.Condition{
 				Kind: diagnosis.ReplicasDown, Object: object, What: fmt.Sprintf("No replica can serve %s, since the cluster was restored from a backup that lacks its state", object),
-				Do: fmt.Sprintf(`Restore a backup that has the state.  To start it empty, remove the topics %s and %s with "pyro-cluster events remove"`, shellword.Quote(topics.Log), shellword.Quote(topics.Snapshots)),
+				Do: fmt.Sprintf(`Restore a backup that has the state.  To start it empty, remove the topics %s and %s with "pyro-cluster events remove"`, display.ShellWord(topics.Log), display.ShellWord(topics.Snapshots)),
 			})
 		} else if _, served := v.Group(object); !served {
 			c.reportAfter(restartGrace, 0, naming.Condition{
 				Kind: diagnosis.ReplicasDown, Object: object, What: fmt.Sprintf("No replica serves %s, whose state the cluster keeps", object),
-				Do: fmt.Sprintf(`Start one, or read its log.  To delete the object and its state, remove the topics %s and %s with "pyro-cluster events remove"`, shellword.Quote(topics.Log), shellword.Quote(topics.Snapshots)),
+				Do: fmt.Sprintf(`Start one, or read its log.  To delete the object and its state, remove the topics %s and %s with "pyro-cluster events remove"`, display.ShellWord(topics.Log), display.ShellWord(topics.Snapshots)),
 			})
 		}
 	}
@@ -156,7 +155,7 @@ func (c *checker) checkReplicated() {
 		condition := func(kind, do, format string, args ...any) naming.Condition {
 			return naming.Condition{
 				Kind: kind, Object: o.Object, What: "The replicated object " + o.Object + " " + fmt.Sprintf(format, args...),
-				Do: fmt.Sprintf(`%s; "pyro-cluster replicate status %s" shows its members`, do, shellword.Quote(o.Object)),
+				Do: fmt.Sprintf(`%s; "pyro-cluster replicate status %s" shows its members`, do, display.ShellWord(o.Object)),
 			}
 		}
 		if o.PlainBytes > diagnosis.LargeStateBytes {
@@ -168,7 +167,7 @@ func (c *checker) checkReplicated() {
 			c.report(naming.Condition{
 				Kind: diagnosis.ReplicatedNote, Object: o.Object, Warning: true,
 				What: fmt.Sprintf("The replicated object %s: %s", o.Object, strings.TrimSuffix(text, ".")),
-				Do:   fmt.Sprintf(`"pyro-cluster replicate status %s" shows its members`, shellword.Quote(o.Object)),
+				Do:   fmt.Sprintf(`"pyro-cluster replicate status %s" shows its members`, display.ShellWord(o.Object)),
 			})
 		}
 		if o.MaxTableBytes > 0 && o.TableBytes >= o.MaxTableBytes/10*9 {
@@ -183,7 +182,7 @@ func (c *checker) checkReplicated() {
 				why = cmp.Or(o.Trouble, o.Members[0].Trouble)
 			}
 			do := "Start one of them, which gets the saved state, or check the network from the nodes to them.  " +
-				fmt.Sprintf(`If it is no longer needed, retire it with "pyro-cluster replicate end %s --force", which deletes its state from the cluster and saves it to a file`, shellword.Quote(o.Object))
+				fmt.Sprintf(`If it is no longer needed, retire it with "pyro-cluster replicate end %s --force", which deletes its state from the cluster and saves it to a file`, display.ShellWord(o.Object))
 			if i := slices.IndexFunc(o.Members, isCatchingUp); i >= 0 {
 				m := o.Members[i]
 				why = cmp.Or(o.Trouble, m.Trouble)
@@ -198,17 +197,17 @@ func (c *checker) checkReplicated() {
 			if o.StateLost {
 				do = "Restore a backup that has its state, or resume it when no other cluster uses its members"
 			}
-			c.reportAfter(resyncGrace, 0, condition(diagnosis.ReplicatedDown, do, "has no member in sync, so its calls fail: %.300s", errtext.Plain(why)))
+			c.reportAfter(resyncGrace, 0, condition(diagnosis.ReplicatedDown, do, "has no member in sync, so its calls fail: %.300s", display.ErrorText(why)))
 			continue
 		}
 		if refusal != "" {
 			c.reportAfter(unreadyGrace, 0, condition(diagnosis.MemberUnready, "Do not stop its other servers.  "+rollBackAdvice,
-				"has a server that cannot take over: %.300s", errtext.Plain(refusal)))
+				"has a server that cannot take over: %.300s", display.ErrorText(refusal)))
 		} else if i := slices.IndexFunc(o.Members, func(m conductor.MemberStatus) bool { return m.Lagging }); i >= 0 {
 			m := o.Members[i]
 			c.reportAfter(unreadyGrace, 0, condition(diagnosis.MemberUnready,
 				"Keep the primary running, because a takeover by that standby would be slow.  Check its CPU, and what the classes do when they are loaded",
-				"has a standby that does not catch up: %s has a lag of %d: %.300s", m.URI, m.Behind, errtext.Plain(m.Trouble)))
+				"has a standby that does not catch up: %s has a lag of %d: %.300s", m.URI, m.Behind, display.ErrorText(m.Trouble)))
 		}
 		if o.Trouble != "" {
 			do := "Fix the cause: until then its log grows, and calls stop when that is full"
@@ -229,7 +228,7 @@ func (c *checker) checkReplicated() {
 		stalled := !o.StalledSince.IsZero() && time.Since(o.StalledSince) > callGrace
 		if o.Blocked != nil && (!stalled || time.Since(o.Blocked.Since) > callGrace-conductor.BlockedAfter) {
 			c.reportAfter(callGrace-conductor.BlockedAfter, o.Answered, condition(diagnosis.ReplicatedStalled,
-				fmt.Sprintf(`"pyro-cluster replicate skip %s" drops that call`, shellword.Quote(o.Object)), "has been blocked by a call of %.100s for over a minute", o.Blocked.Method))
+				fmt.Sprintf(`"pyro-cluster replicate skip %s" drops that call`, display.ShellWord(o.Object)), "has been blocked by a call of %.100s for over a minute", o.Blocked.Method))
 		} else if stalled {
 			c.report(unanswered)
 		} else if !slices.ContainsFunc(inSync, func(m conductor.MemberStatus) bool { return m.Behind == 0 }) {
@@ -250,8 +249,8 @@ func (c *checker) blameSilentPrimary(o *conductor.Status) {
 		if x.Object != o.Object || (x.Kind != diagnosis.ReplicatedStalled && x.Kind != diagnosis.ServiceHung) {
 			continue
 		}
-		c.found[j].What = fmt.Sprintf("The primary %.200s of the replicated object %s seems hung: %.300s", primary.URI, o.Object, errtext.Plain(primary.Trouble))
+		c.found[j].What = fmt.Sprintf("The primary %.200s of the replicated object %s seems hung: %.300s", primary.URI, o.Object, display.ErrorText(primary.Trouble))
 		c.found[j].Do = fmt.Sprintf(`Check that server and the network to it, and restart it if it is frozen.  If a call keeps it busy, "pyro-cluster replicate skip %s" drops that call`,
-			shellword.Quote(o.Object))
+			display.ShellWord(o.Object))
 	}
 }

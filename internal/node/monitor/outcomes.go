@@ -11,7 +11,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
 	"github.com/pyro-cluster/pyro-cluster/internal/outcomes"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/shellword"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -74,7 +74,7 @@ func failingGroup(f outcomes.Fault) naming.Condition {
 	}
 	return naming.Condition{
 		Kind: diagnosis.SubscriptionFailing, Topic: f.Topic, Subscription: f.Subscription, Warning: true, What: what,
-		Do: fmt.Sprintf(`%s.  "pyro-cluster events info %s" shows the group`, do, shellword.Quote(f.Topic)),
+		Do: fmt.Sprintf(`%s.  "pyro-cluster events info %s" shows the group`, do, display.ShellWord(f.Topic)),
 	}
 }
 
@@ -110,7 +110,7 @@ func (c *checker) checkWorkers(v *fsm.View) {
 			c.reportAfter(workerGrace, group.Next, naming.Condition{
 				Kind: diagnosis.SubscriptionUnattended, Topic: t.Name, Subscription: group.Name, Warning: true,
 				What: fmt.Sprintf("The consumer group %s of topic %s has no worker for the jobs that wait (%d)", group.Name, t.Name, due),
-				Do:   fmt.Sprintf(`Start a worker, or read the log of the last one.  Restart one that is connected but silent.  "pyro-cluster events info %s" shows the group`, shellword.Quote(t.Name)),
+				Do:   fmt.Sprintf(`Start a worker, or read the log of the last one.  Restart one that is connected but silent.  "pyro-cluster events info %s" shows the group`, display.ShellWord(t.Name)),
 			})
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/memberstats"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
 	"github.com/pyro-cluster/pyro-cluster/internal/outcomes"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/shellword"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -28,11 +28,11 @@ func (c *checker) checkServices(v *fsm.View) {
 }
 
 func membersAdvice(group string) string {
-	return fmt.Sprintf(`"pyro-cluster ns members %s" shows its members and their latest errors`, shellword.Quote(group))
+	return fmt.Sprintf(`"pyro-cluster ns members %s" shows its members and their latest errors`, display.ShellWord(group))
 }
 
 func replicasAdvice(object string) string {
-	return fmt.Sprintf(`"pyro-cluster replicate status %s" shows its members`, shellword.Quote(object))
+	return fmt.Sprintf(`"pyro-cluster replicate status %s" shows its members`, display.ShellWord(object))
 }
 
 // checkReplicatedCalls is checkServices for replicated Python objects, whose calls the leader

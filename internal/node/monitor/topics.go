@@ -13,7 +13,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/backlog"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/shellword"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -72,7 +72,7 @@ func lostEventsAdvice(v *fsm.View, l cluster.LostEvents) string {
 	if t, _ := v.Topic(l.Topic); t.Settings == events.ObjectLog || topic.IsCluster(l.Topic) {
 		return advice + ".  Keep the object's servers running meanwhile: they may have the only copy of its state"
 	}
-	return fmt.Sprintf(`%s.  "pyro-cluster events purge %s --before %d" drops them, with all earlier events`, advice, shellword.Quote(l.Topic), l.Last+1)
+	return fmt.Sprintf(`%s.  "pyro-cluster events purge %s --before %d" drops them, with all earlier events`, advice, display.ShellWord(l.Topic), l.Last+1)
 }
 
 // checkSubscriptions finds durable subscriptions that are stuck.
@@ -85,7 +85,7 @@ func (c *checker) checkSubscriptions(ctx context.Context, v *fsm.View) {
 		c.report(naming.Condition{
 			Kind: kind, Topic: p.Topic, Subscription: p.Subscription,
 			What: fmt.Sprintf("Subscription %s of topic %s %s: %.500s", p.Subscription, p.Topic, state, p.Detail),
-			Do:   fmt.Sprintf(`See "pyro-cluster events info %s", and the log of %s`, shellword.Quote(p.Topic), c.Name),
+			Do:   fmt.Sprintf(`See "pyro-cluster events info %s", and the log of %s`, display.ShellWord(p.Topic), c.Name),
 		})
 	}
 	// While a subscription lags, check in every round, so that the condition ends as soon as it is
@@ -98,7 +98,7 @@ func (c *checker) checkSubscriptions(ctx context.Context, v *fsm.View) {
 		c.report(naming.Condition{
 			Kind: diagnosis.SubscriptionLagging, Topic: l.Topic, Subscription: l.Subscription,
 			What: fmt.Sprintf("Subscription %s of topic %s has %d pending events, the oldest for %.0f minutes", l.Subscription, l.Topic, l.Pending, l.Age.Minutes()),
-			Do:   fmt.Sprintf(`Start or fix its subscribers, or remove it if it is no longer used; "pyro-cluster events info %s" shows it`, shellword.Quote(l.Topic)),
+			Do:   fmt.Sprintf(`Start or fix its subscribers, or remove it if it is no longer used; "pyro-cluster events info %s" shows it`, display.ShellWord(l.Topic)),
 		})
 	}
 }

@@ -22,7 +22,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/verbatim"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/jsonext"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/pyproc"
 )
 
@@ -67,7 +67,7 @@ type request struct {
 	Method      string          `json:"method"`
 	Args        json.RawMessage `json:"args"`
 	Correlation string          `json:"correlation,omitempty"`
-	Digits      string          `json:"digits,omitempty"` // see [verbatim.Digits]
+	Digits      string          `json:"digits,omitempty"` // see [jsonext.Digits]
 	WantResult  bool            `json:"want_result"`
 }
 
@@ -169,7 +169,7 @@ func (p *Process) Call(ctx context.Context, method string, out any, args ...any)
 	raw, _ := out.(*core.Raw)
 	q := request{Method: method, WantResult: out != nil && raw == nil}
 	q.Correlation, _ = ctx.Value(correlationKey{}).(string)
-	q.Digits = string(verbatim.Digits(args, nil))
+	q.Digits = string(jsonext.Digits(args, nil))
 	var err error
 	if q.Args, err = (python.JSON{}).AppendValue(nil, args); err != nil {
 		return &Error{p.name, core.CallNotExecuted, "bad arguments", err.Error()}

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"text/tabwriter"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/text/numtext"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
 )
 
 // Table collects the results of several rounds.  Rows and systems keep the order of their first result.
@@ -100,7 +100,7 @@ func Median(values []float64) float64 {
 func Number(x float64) string {
 	switch {
 	case x == math.Trunc(x) || x >= 100:
-		return numtext.Grouped(fmt.Sprint(int64(math.Round(x))))
+		return display.Grouped(fmt.Sprint(int64(math.Round(x))))
 	case x >= 10:
 		return fmt.Sprintf("%.1f", x)
 	default:

@@ -1,5 +1,4 @@
-// Package errtext prepares the text of an error for people.
-package errtext
+package display
 
 import (
 	"regexp"
@@ -9,8 +8,8 @@ import (
 // packagePrefix matches the name with which a Go package begins its errors, at the start of a clause.
 var packagePrefix = regexp.MustCompile(`(^|: |\n|\) )(?:(?:agents|auth|cluster|conductor|core|events|failover|fsm|naming|pipeline|replica|report|segments): )+`)
 
-// Plain removes the names of Go packages, which mean nothing to users of the program.
-func Plain(text string) string { return packagePrefix.ReplaceAllString(text, "$1") }
+// ErrorText removes the names of Go packages, which mean nothing to users of the program.
+func ErrorText(text string) string { return packagePrefix.ReplaceAllString(text, "$1") }
 
 // Reorders reports whether a character changes the direction of the text that follows it, or starts a
 // new line, although it is no control character to [unicode.IsControl].

@@ -1,11 +1,10 @@
-// Package verbatim lets the gateway and the command line forward a JSON number exactly as it was
-// written.
-package verbatim
+package jsonext
 
 import "strconv"
 
 // Number is the text of a float in JSON.  The JSON serializer writes it as it is, so that a
-// receiver that wants a decimal gets the digits that a float64 lacks.
+// receiver that wants a decimal gets the digits that a float64 lacks.  The gateway and the command line
+// forward numbers this way.
 type Number string
 
 // MarshalPython returns the float, for the other serializers.

@@ -1,8 +1,8 @@
-package shellword
+package display
 
 import "testing"
 
-func TestQuote(t *testing.T) {
+func TestShellWord(t *testing.T) {
 	for name, want := range map[string]string{
 		"shop.eu-1": "shop.eu-1",
 		"":          "''",
@@ -14,7 +14,7 @@ func TestQuote(t *testing.T) {
 		"a\u202eb":  "NAME",
 		"--all":     "NAME",
 	} {
-		if got := Quote(name); got != want {
+		if got := ShellWord(name); got != want {
 			t.Errorf("%q: got %s, want %s", name, got, want)
 		}
 	}

@@ -1,4 +1,4 @@
-package numtext
+package display
 
 import "testing"
 

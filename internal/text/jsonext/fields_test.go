@@ -1,6 +1,6 @@
 //lint:file-ignore U1000 Only reflection reads the fields of these types.
 
-package jsonfields
+package jsonext
 
 import (
 	"context"
@@ -36,7 +36,7 @@ type (
 
 func (*money) MarshalJSON() ([]byte, error) { return []byte("0"), nil }
 
-func TestOmitted(t *testing.T) {
+func TestOmittedFields(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
 		object any
@@ -89,7 +89,7 @@ func TestOmitted(t *testing.T) {
 			_      int
 		}{}, ""},
 	} {
-		if got := strings.Join(Omitted(reflect.TypeOf(tt.object)), " "); got != tt.want {
+		if got := strings.Join(OmittedFields(reflect.TypeOf(tt.object)), " "); got != tt.want {
 			t.Errorf("%s: got %q, want %q", name, got, tt.want)
 		}
 	}

@@ -1,5 +1,4 @@
-// Package shellword quotes names for the commands that remedies suggest.
-package shellword
+package display
 
 import (
 	"strings"
@@ -9,13 +8,13 @@ import (
 // safe are the characters that need no quotes.
 const safe = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-.:/@"
 
-// Quote returns a name as one word of a POSIX shell.  Whoever may register a name chooses it, and an
+// ShellWord returns a name as one word of a POSIX shell.  Whoever may register a name chooses it, and an
 // operator pastes the command.
 //
 // It returns the placeholder NAME if no quoting is safe: a leading dash makes a flag, a double quote
 // ends the command within its sentence, fish reads backslashes inside quotes, and terminals and
 // browsers change characters that are not printable.
-func Quote(name string) string {
+func ShellWord(name string) string {
 	isUnsafe := func(r rune) bool {
 		return !unicode.IsPrint(r) || r == '\\' || r == '"' || r == unicode.ReplacementChar
 	}

@@ -1,5 +1,4 @@
-// Package numtext formats numbers for people.
-package numtext
+package display
 
 import (
 	"strconv"

@@ -1,4 +1,4 @@
-package verbatim
+package jsonext
 
 import "encoding/json"
 

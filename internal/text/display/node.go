@@ -1,5 +1,4 @@
-// Package nodetitle chooses the display name of a node, so that errors and the status agree on it.
-package nodetitle
+package display
 
 import (
 	"cmp"
@@ -10,9 +9,9 @@ import (
 // Node is what identifies a node.
 type Node struct{ ID, Name, PyroAddress string }
 
-// Of returns the title of a node: its name if it has one, else its host.  If nodes share a host, the
-// title is the address.  If the node has published no address, the title is its id.
-func Of(node Node, all []Node) string {
+// NodeTitle returns what errors and the status call a node: its name if it has one, else its host.  If
+// nodes share a host, the title is the address.  If the node has published no address, the title is its id.
+func NodeTitle(node Node, all []Node) string {
 	host := node.Host()
 	isAmbiguous := slices.ContainsFunc(all, func(other Node) bool {
 		return other.ID != node.ID && (other.Host() == host || other.Name == host)
@@ -35,9 +34,9 @@ func (n Node) Host() string {
 	return host
 }
 
-// ByID is [Of] for the node with an id.  It takes nodes of any type, since a helper may not import the
-// state machine.
-func ByID[N any](id string, nodes []N, identify func(N) Node) string {
+// NodeTitleByID is [NodeTitle] for the node with an id.  It takes nodes of any type, since a
+// helper may not import the state machine.
+func NodeTitleByID[N any](id string, nodes []N, identify func(N) Node) string {
 	node := Node{ID: id}
 	all := make([]Node, len(nodes))
 	for i := range nodes {
@@ -46,5 +45,5 @@ func ByID[N any](id string, nodes []N, identify func(N) Node) string {
 			node = all[i]
 		}
 	}
-	return Of(node, all)
+	return NodeTitle(node, all)
 }

@@ -1,5 +1,4 @@
-// Package jsonfields finds the fields of a type that encoding/json silently leaves out.
-package jsonfields
+package jsonext
 
 import (
 	"cmp"
@@ -12,11 +11,11 @@ import (
 	"time"
 )
 
-// Omitted returns the paths of the fields, at any depth, that may hold data but that json.Marshal
+// OmittedFields returns the paths of the fields, at any depth, that may hold data but that json.Marshal
 // does not write: unexported fields, and fields that lose a name conflict.  It skips fields with the
 // tag json:"-", types that marshal themselves, and the content of interfaces.  A type that occurs in
 // several places is reported only for the first.
-func Omitted(t reflect.Type) []string {
+func OmittedFields(t reflect.Type) []string {
 	w := walker{seen: map[value]bool{}}
 	w.walk(value{t, false}, "")
 	return w.omitted
