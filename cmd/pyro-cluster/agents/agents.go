@@ -1,4 +1,6 @@
 // Package agents has the command "agent" and its subcommands.
+//
+// This package is a part of the command pyro-cluster, and not a library.
 package agents
 
 import (

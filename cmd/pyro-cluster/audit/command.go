@@ -1,4 +1,6 @@
 // Package audit has the command "audit", which verifies the hash chain of an audit log.
+//
+// This package is a part of the command pyro-cluster, and not a library.
 package audit
 
 import (

@@ -1,4 +1,6 @@
 // Package contracts has the commands "contract show" and "contract diff".
+//
+// This package is a part of the command pyro-cluster, and not a library.
 package contracts
 
 import (

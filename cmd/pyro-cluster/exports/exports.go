@@ -1,5 +1,7 @@
 // Package exports has the commands "ns export" and "ns import", which print and register all names
 // as lines of JSON.
+//
+// This package is a part of the command pyro-cluster, and not a library.
 package exports
 
 import (

@@ -1,5 +1,7 @@
 // Package gateway has the settings of the HTTP gateway, and the command "gateway" that serves it
 // beside any name server.
+//
+// This package is a part of the command pyro-cluster, and not a library.
 package gateway
 
 import (

@@ -1,5 +1,7 @@
 // Package manual writes manual pages for all commands of the program, from the same texts as
 // --help.
+//
+// This package is a part of the command pyro-cluster, and not a library.
 package manual
 
 import (

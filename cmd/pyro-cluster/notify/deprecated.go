@@ -1,7 +1,7 @@
 // Package notify reports a service's state to systemd.
 //
-// Deprecated: This was a part of the program.  A program that embeds a node learns its state from
-// server.Config.OnStateChange.
+// Deprecated: This was a part of the command, and is not a library.  A program that embeds a node
+// learns its state from server.Config.OnStateChange.
 package notify
 
 import (

@@ -1,6 +1,7 @@
 // Package page connects the web UI (package console) to a node.
 //
-// Deprecated: This was a part of the program.  Package server runs a whole node, with its web UI.
+// Deprecated: This was a part of the command, and is not a library.  Package server runs a whole node,
+// with its web UI.
 package page
 
 import (

@@ -1,6 +1,7 @@
 // Package proctree runs a command under a lease.
 //
-// Deprecated: It is a part of the command "pyro-cluster lock", and gets no new features.
+// Deprecated: This is a part of the command "pyro-cluster lock", and not a library.  It will not get
+// new features.
 package proctree
 
 import (

@@ -1,5 +1,7 @@
 // Package replicate has the command "replicate", which turns several Pyro servers into one replicated
 // object.
+//
+// This package is a part of the command pyro-cluster, and not a library.
 package replicate
 
 import (

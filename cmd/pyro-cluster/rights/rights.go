@@ -1,4 +1,6 @@
 // Package rights has the commands of "pyro-cluster acl", which manage a cluster's access control list.
+//
+// This package is a part of the command pyro-cluster, and not a library.
 package rights
 
 import (

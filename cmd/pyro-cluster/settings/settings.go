@@ -1,5 +1,7 @@
 // Package settings has the commands "config show" and "config check".  They look at the settings of
 // another command without running it.
+//
+// This package is a part of the command pyro-cluster, and not a library.
 package settings
 
 import (

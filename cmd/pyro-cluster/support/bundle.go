@@ -1,5 +1,7 @@
 // Package support has the command "support bundle", which collects the logs, state, metrics and
 // profiles of a cluster in one file.
+//
+// This package is a part of the command pyro-cluster, and not a library.
 package support
 
 import (

@@ -1,5 +1,7 @@
 // Package tls has the commands "tls init", "tls issue", "tls renew" and "tls list", which make the
 // certificates of a cluster.
+//
+// This package is a part of the command pyro-cluster, and not a library.
 package tls
 
 import (

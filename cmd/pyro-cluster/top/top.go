@@ -1,5 +1,7 @@
 // Package top has the command "top", which shows what a cluster is doing, as top(1) does for a
 // machine.
+//
+// This package is a part of the command pyro-cluster, and not a library.
 package top
 
 import (

@@ -1,4 +1,6 @@
 // Package topics has the command "events" and its subcommands.
+//
+// This package is a part of the command pyro-cluster, and not a library.
 package topics
 
 import (

@@ -1,7 +1,7 @@
 // Package traces exports spans to an OpenTelemetry collector.
 //
-// Deprecated: This was a part of the program.  Use package tracing with OpenTelemetry's SDK, and
-// server.Config.TracerProvider for a node.
+// Deprecated: This was a part of the command, and is not a library.  Use package tracing with
+// OpenTelemetry's SDK, and server.Config.TracerProvider for a node.
 package traces
 
 import (

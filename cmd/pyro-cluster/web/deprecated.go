@@ -1,6 +1,7 @@
 // Package web authenticates the requests to a node's HTTP port.
 //
-// Deprecated: This was a part of the program.  Package server runs a whole node, with its HTTP port.
+// Deprecated: This was a part of the command, and is not a library.  Package server runs a whole node,
+// with its HTTP port.
 package web
 
 import (
