@@ -7,7 +7,8 @@ import (
 )
 
 // CallID identifies a call of a method with the contract [expose.Once] in the server's reply cache,
-// for [Proxy.Resolve].  It is text without spaces, which a program can store.
+// for [Proxy.Resolve].  It is a string without spaces, which a program can store.  To deduplicate
+// effects outside the server, such as a payment, use [StableCallID] instead.
 type CallID string
 
 // IsShared reports whether servers other than the called one may know the call's outcome: those on
@@ -34,9 +35,11 @@ func (id CallID) token() replycache.Token {
 
 type callIDKey struct{}
 
-// CallIDFrom returns the id of the call that ctx belongs to, which is also the id passed to
-// [expose.Options].Outcome.  It is empty if the method is not [expose.Once], or if the client sent
-// no id.  For an id that every call has, see [StableCallID].
+// CallIDFrom returns the key that identifies the current call of an [expose.Once] method in the
+// server's reply cache.  The same key is passed to [expose.Options].Outcome.  It is empty for any other
+// method, and if the client did not send a key.
+//
+// To deduplicate effects outside the server, such as a payment, use [StableCallID], which every call has.
 func CallIDFrom(ctx context.Context) CallID {
 	id, _ := ctx.Value(callIDKey{}).(string)
 	return CallID(id)

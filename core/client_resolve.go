@@ -12,8 +12,11 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/wait/backoff"
 )
 
-// CallIDOf returns the id of the call that failed with err.  It is empty if the outcome is known,
-// or if the server does not cache the reply.
+// CallIDOf returns the key that identifies a failed call of an [expose.Once] method in the server's
+// reply cache.  Pass it to [Proxy.Resolve] to learn the outcome.  It is empty if the outcome is already
+// known, or if the server does not cache the reply.
+//
+// It is not the id by which a method deduplicates its effects outside the server: see [StableCallID].
 func CallIDOf(err error) CallID {
 	if e, ok := errors.AsType[*TransportError](err); ok {
 		return e.CallID
