@@ -1,5 +1,6 @@
 // Package spawn runs nodes and other programs as child processes that can be killed and started
-// again: for the demo, and for tests of what happens when processes die.
+// again.  The load tester uses it for --spawn, so it is a part of the binary.  The demo and the tests
+// of what happens when processes die use it too.
 package spawn
 
 import (
