@@ -37,7 +37,7 @@ func (r *Report) describeAttempts() string {
 	}
 	text := fmt.Sprintf("%s retried and %s hedged attempts for %s calls", formatInt(a.Retries), formatInt(a.Hedges), formatInt(r.Total.ended()))
 	if a.Hedges > 0 {
-		text += "; hedging hides slow members, and Python clients do not hedge: compare with --no-hedging"
+		text += "; hedging hides slow members, and Python clients do not hedge slow calls by default: compare with --no-hedging"
 	}
 	return text
 }
