@@ -250,7 +250,9 @@ already contain a node's data.  If FILE is "-", the command reads standard input
 
 Start the first node with "pyro-cluster server --data-dir DIR".  Start the other nodes with empty data directories, and with the first node's
 address in --join.  Do not restore the backup on every node, because each would form its own cluster.  Stop the nodes of the old cluster: they
-cannot join the new one.`,
+cannot join the new one.
+
+"pyro-cluster restore" and "pyro-cluster backup restore" are the same command.`,
 		Example: `  pyro-cluster restore pyro.backup --data-dir /var/lib/pyro-cluster
   pyro-cluster server --data-dir /var/lib/pyro-cluster --host n1.example.org`,
 		Args: exactly("FILE"),

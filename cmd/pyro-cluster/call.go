@@ -76,7 +76,7 @@ If a failed call definitely did not run, it is retried on another server of the 
 	flags.BoolVar(&f.allText, "string", false, "send all arguments as strings")
 	flags.BoolVar(&f.attr, "attr", false, "treat METHOD as an attribute: read it, or set it if an ARG is given")
 	flags.BoolVar(&f.idempotent, "idempotent", false, "declare that the method is safe to run twice, even if other clients call it in between")
-	flags.Var(&enum{&f.pick, failover.PickerNames()}, "pick", "how to choose the group member that gets the call")
+	flags.Var(&enum{&f.pick, failover.PickerNames()}, "pick", "how to choose the group member that gets the call: two-choices (the default) prefers less busy members, in-order picks the first healthy member, and stay keeps to one member until it fails")
 	flags.BoolVar(&f.oneway, "oneway", false, "do not wait for the method to run")
 	flags.BoolVar(&f.traceback, "traceback", false, "print the remote traceback of an exception")
 	flags.BoolVar(&f.receipt, "explain", false, "print which servers were tried, the outcome of each attempt, and how long it took")

@@ -25,8 +25,8 @@ func newDescribe(g *globals) *cobra.Command {
 		Short: "Show the methods, parameters and attributes of an object",
 		Long: `describe lists the methods and attributes of an object, or of one member of an object group.  OBJECT is a URI, as for "pyro-cluster call".
 
-The amount of detail depends on the server.  Go servers publish parameter types.  They also publish parameter names and method descriptions if the object was
-registered with them, as it is by code from "pyro-cluster gen".  Servers that use the Python package publish parameters and type hints, but not
+The amount of detail depends on the server.  Go servers publish parameter types.  A Go server can also register parameter names and method
+descriptions, and the code that "pyro-cluster gen" generates does so.  Servers that use the Python package publish parameters and type hints, but not
 default values or docstrings.  Stock Pyro servers publish only the names of methods and attributes.  For a replicated Python object, the nodes
 also publish only these names.`,
 		Example: "  pyro-cluster describe PYRONAME:jokegen\n  pyro-cluster describe PYRO:bank@db1.example.org:7000 -o json",

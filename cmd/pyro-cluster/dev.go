@@ -61,7 +61,7 @@ If --port is P, the nodes' Pyro ports are P, P+100 and P+200.  Each node uses th
 	flags.IntVar(&d.port, "port", python.DefaultPort, "Pyro `port` of the first node")
 	flags.StringVar(&d.dataDir, "data-dir", "", "data `directory`, which is kept and reused at the next start (default: a temporary directory)")
 	flags.Var(&enum{&d.log, []string{"debug", "info", "warn", "error"}}, "log-level", "minimum log level")
-	flags.Var(&enum{&d.format, []string{"text", "json"}}, "log-format", "log format")
+	flags.Var(&enum{&d.format, []string{"text", "json"}}, "log-format", "format of log messages")
 	flags.BoolVar(&d.pprof, "pprof", false, "serve Go runtime profiles under /debug/pprof on the HTTP ports")
 	flags.BoolVar(&d.pickle, "accept-pickle", false, acceptPickleUsage)
 	return without(cmd, append(securityFlags, "ns", "output")...)

@@ -116,8 +116,8 @@ func newNSLeave(g *globals) *cobra.Command {
 		Short: "Remove a server, or all dead servers, from an object group",
 		Long: `leave removes a server from an object group.  With --dead, it removes all members that fail their health checks.  A group that becomes empty is deleted.
 
-A group is active/standby only while it has a member that joined with that style.  So as long as other members are alive, --dead keeps the last such member.
-Otherwise all standbys would start to get calls.
+A group is active/standby only while it has a member that joined with --style primary.  If the last such member were removed, all standbys would start
+to get calls.  --dead therefore keeps that member even if it is dead, unless all members are dead.
 
 Dead members that joined without an id are removed automatically after a while (server --remove-dead), except for the last member of a group.`,
 		Example: "  pyro-cluster ns leave bank db1\n  pyro-cluster ns leave bank --dead",

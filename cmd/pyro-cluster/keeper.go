@@ -15,7 +15,7 @@ func newKeeper(g *globals) *cobra.Command {
 	var port int
 	cmd := &cobra.Command{
 		Use:   "keeper DIR",
-		Short: "Serve the reply cache of crashed object servers",
+		Short: "Tell clients which of their calls ran before a Go server crashed",
 		Long: `keeper serves the reply cache that the object servers on this machine store in DIR (AnswerOptions in Go). When one of
 these servers crashes or hangs, its clients ask the keeper which of their calls ran, and get the replies. Other servers
 that use the same DIR answer these requests too, so you only need a keeper for a server that is alone on its machine.

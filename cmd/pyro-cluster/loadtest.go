@@ -61,7 +61,7 @@ from the start of the spike, and the phase "after spike" begins once the spike h
 rate times --timeout.
 
 Workloads: --work takes add, echo:SIZE, oneway, the name server operations lookup and register, or a weighted mix such as add=3,echo:1KiB=1.
-publish[:SIZE] does not need a TARGET: it publishes to a temporary durable topic, and measures the latency to a subscriber.
+The workload read is only for the replicated counter (see below). publish[:SIZE] does not need a TARGET: it publishes to a temporary durable topic, and measures the latency to a subscriber.
 
 The arguments in --call may contain {{counter}} (0, 1, 2, ...), {{uuid}} (unique across calls and runs), {{random:N}} (0 to N-1) and {{line:FILE}}
 (the file's lines in turn). Arguments are separated by spaces, except inside a JSON value or single quotes.
@@ -87,21 +87,36 @@ Faults: KIND:TARGET@WHEN[+DURATION][,every=INTERVAL][,delay=TIME]
   partition        drops all traffic for DURATION
   reset, cut       resets connections; cut does so in the middle of a message
   random           kills or pauses one process at a time, for up to DURATION; the target may be "any". Needs --spawn
-Targets: replica (any object server), primary, leader, follower, replicas, nodes, all, a spawned process (replica2, python1, node3, bank2), or
+In a fault, TARGET is the process that the fault hits, and not the service under load. It can be replica (any one object server), replicas (all
+object servers), primary, leader, follower, nodes (all nodes), all (all servers and nodes), a spawned process (replica2, python1, node3, bank2), or
 the id of a member or node in your own deployment.
 
 In your own deployment, process faults are injected by shell commands that you supply: --fault-exec 'ssh {host} systemctl kill -s {signal} pyro'.
-The placeholders are {host}, {port}, {name}, {kind} (node or server), {signal} (KILL, TERM, STOP, CONT) and {action} (kill, stop, start, restart,
+The placeholders are {host}, {port}, {name}, {kind} (the kind of process: node or server), {signal} (KILL, TERM, STOP, CONT) and {action} (kill, stop, start, restart,
 pause, resume, partition, heal). An action that has no signal needs its own command: 'start=ssh {host} systemctl start pyro'. Rollout and rollback
 also need their own commands, which must replace all instances. --dry-run prints the commands without running them.
 
 If you give both 'partition=COMMAND' and 'heal=COMMAND', a partition cuts off a whole machine. Otherwise it affects only the load generator's
 connections, like the other network faults. A fault with a duration is healed even if the run ends early.
 
-SLO: a condition compares a metric with a limit, using <, <=, =, >= or >. The metrics p50, p90, p95, p99, p99.9, p99.99, max, gap, errors and rate
-apply to the whole run, to a phase (p99[before]<1ms) or to a task (p95{pay}<50ms). The other metrics are twice, lost, phantom, recovery,
-delivery-p50, delivery-p99 and delivery-max. The exit code is 1 if a condition fails, if the rate is not sustained, or if the ledger (the servers'
-record of the calls that they ran) shows lost or duplicated calls that neither --contract nor a condition allows.
+SLO: a condition compares a metric with a limit, using <, <=, =, >= or >. The metrics are:
+
+  p50, p90, p95, p99  latency percentiles; there are also p99.9, p99.99 and max
+  errors              failed calls
+  rate                successful calls per second
+  gap                 the longest wait for a successful reply
+  recovery            the time that the service takes to recover from a fault
+  twice               calls that ran more than once
+  lost                calls that were acknowledged, but never ran
+  phantom             calls that were reported as not executed, but did run
+  delivery-p50        latency from publishing an event to its delivery; there are also delivery-p99 and delivery-max
+
+A condition on a latency percentile, max, errors or rate applies to the whole run, to a phase (p99[before]<1ms) or to a task (p95{pay}<50ms).
+A condition on gap can name a phase, but always covers all tasks. [before] is the time until the first fault, and [during] and [after] refer to
+each fault.
+
+The exit code is 1 if a condition fails, if the rate is not sustained, or if the ledger (the servers' record of the calls that they ran) shows
+lost or duplicated calls that neither --contract nor a condition allows.
 
 --control localhost:9094 serves the object PYRO:loadtest.control@localhost:9094, without authentication. Its method phase(NAME) starts a new phase
 and returns the results of the previous one. Its method stop() ends the load.
@@ -161,7 +176,7 @@ func (f *runFlags) add(flags *pflag.FlagSet) {
 	f.addShared(flags)
 	flags.StringVar(&f.Rate, "rate", "", "run an open loop at this `rate` in calls per second, or in steps such as 1000:10s,5000:10s")
 	flags.DurationVar(&f.Duration, "duration", f.Duration, "length of the measurement, unless --rate has steps")
-	flags.StringSliceVar(&f.Baseline, "baseline", nil, "first measure these baselines under the same load: `rawtcp,pyro5`")
+	flags.StringSliceVar(&f.Baseline, "baseline", nil, "for comparison, first run the same load over raw TCP, stock Pyro5 or both: `rawtcp,pyro5`")
 	flags.StringVar(&f.Control, "control", "", "serve the control object, which starts phases and stops the run, on `host:port`")
 	flags.StringVar(&f.csv, "csv", "", "write the results of each interval to this CSV `file`")
 }
@@ -177,7 +192,7 @@ func (f *runFlags) addShared(flags *pflag.FlagSet) {
 	flags.StringArrayVar(&f.Next, "next", nil, "`NAME=COMMAND`: the shell command of a program's next version, which a rollout fault deploys; may be repeated")
 	flags.StringArrayVar(&f.Ready, "ready", nil, "`NAME=URL`: an http, https or tcp URL that responds once the program is ready, for programs whose readiness the nodes cannot see; may be repeated")
 	flags.DurationVar(&f.ReadyTimeout, "ready-timeout", 0, "how long to wait for a spawned program to become ready, each time it starts (default 1m)")
-	flags.BoolVar(&f.Replicated, "replicated", false, "TARGET is the replicated counter, whose state holds the ledger")
+	flags.BoolVar(&f.Replicated, "replicated", false, "TARGET is the test counter that \"loadtest serve --replicated\" serves, which records the calls in its state")
 	flags.StringVar(&f.Work, "work", f.Work, "`workload`: add, echo:SIZE, oneway, read, publish[:SIZE], lookup, register, or a mix")
 	flags.StringSliceVar(&f.Client, "client", nil, "client `libraries` that take turns making the calls: go, python-threads, python-asyncio (default: go)")
 	flags.IntVar(&f.Callers, "callers", f.Callers, "maximum number of calls or tasks in flight")
@@ -189,7 +204,7 @@ func (f *runFlags) addShared(flags *pflag.FlagSet) {
 	flags.DurationVar(&f.Interval, "interval", 0, "length of the intervals in the report (default: chosen to give about 240 intervals)")
 	flags.Uint64Var(&f.Seed, "seed", 0, "random seed for fault targets, the workload mix and {{random:N}} (default: random)")
 	flags.BoolVar(&f.ViaRouter, "via-router", false, "call through the nodes' router, as stock clients do")
-	flags.Var(&enum{&f.Pick, failover.PickerNames()}, "pick", "load-balancing policy")
+	flags.Var(&enum{&f.Pick, failover.PickerNames()}, "pick", "load-balancing policy: two-choices (the default) prefers less busy members, in-order picks the first healthy member, and stay keeps to one member until it fails")
 	flags.BoolVar(&f.NoHedging, "no-hedging", false, "do not hedge slow calls of read-only methods")
 	flags.Var(&enum{&f.Contract, loadtest.Contracts()}, "contract", "contract of the methods, which decides whether a call with an unknown outcome is retried")
 	flags.Var(&enum{&f.Serializer, []string{"serpent", "marshal", "json", "msgpack"}}, "serializer", "wire format (default: msgpack, or serpent with servers that lack it)")
@@ -200,7 +215,7 @@ func (f *runFlags) addShared(flags *pflag.FlagSet) {
 	flags.BoolVar(&f.dryRun, "dry-run", false, "print what the faults would do to an external target, and exit")
 	flags.DurationVar(&f.Settle, "settle", f.Settle, "how long the phase of a fault or spike continues after the fault or spike has ended")
 	flags.StringVar(&f.SLO, "slo", "", "`conditions` that the run must meet, such as p99<5ms,errors<0.01%,twice=0,lost=0")
-	flags.StringVar(&f.Python, "python", f.Python, "Python `program` (interpreter) that runs scripts, test servers and clients; it needs Pyro5, and some of these also need pyro_cluster")
+	flags.StringVar(&f.Python, "python", f.Python, "Python `program` (interpreter) that runs scripts, test servers and clients; install Pyro5 and pyro_cluster in it (stock test servers need only Pyro5)")
 	flags.StringVar(&f.Logs, "logs", "", "`directory` in which to save the output of the script and of spawned processes")
 	flags.StringVar(&f.json, "json", "", "write the report as JSON to this `file`")
 	flags.StringVar(&f.html, "html", "", "write an HTML report with plots to this `file`")

@@ -28,8 +28,8 @@ func newLoadtestCapacity(g *globals) *cobra.Command {
 		Long: `capacity searches for the highest rate that meets --slo: first without faults, then with the faults given in --fault. Targets, workloads,
 faults and scenario files work as in "loadtest run".
 
-Each trial is an open-loop run that lasts for --duration. The search doubles the rate until the SLO is missed, bisects, and repeats the two final
-rates to rule out noise. Expect 10 to 20 trials for each search. The search overloads the target on purpose, so use --max-rate to protect a shared
+Each trial is an open-loop run that lasts for --duration. The search doubles the rate until the SLO is missed, and then bisects. To rule out noise, it
+repeats the highest passing rate and the lowest failing rate. Expect 10 to 20 trials for each search. The search overloads the target on purpose, so use --max-rate to protect a shared
 deployment.
 
 --overload 4 adds trials at up to four times the capacity. The report then plots the calls answered in time against the calls offered. "In time"

@@ -21,9 +21,10 @@ func newLoadtestCompare(g *globals) *cobra.Command {
 		Short: "Show the significant differences between runs",
 		Long: `compare compares B with A, phase by phase, and exits with 1 if B has a regression.
 
-Give three or more runs for each side, separated by "vs". A difference then counts only if it exceeds the variation between runs (a t-test at
-the 1% level). With one run for each side, the whole histograms are tested at the 1% level, and a difference must also exceed a
-margin: 10% for rate and p50, and 25% for p99. To compare errors, the command pools the error counts of each side's runs.
+Give several runs for each side, preferably three or more, and separate the sides by "vs". A difference then counts only if it exceeds the
+variation between runs (a t-test at the 1% level). With one run for each side, a difference must be statistically significant within these two runs
+(also at the 1% level), and must exceed a margin: 10% for rate and p50, and 25% for p99. To compare errors, the command pools the error counts of
+each side's runs.
 
 A metric is reported as "same" only if the runs show that the two sides are close. If the runs vary too much to tell, it is "inconclusive". A p99
 based on fewer than 400 calls is "not judged", unless it clearly differs. With --strict, "inconclusive" and "not judged" count as failures.

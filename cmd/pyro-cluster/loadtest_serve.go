@@ -65,7 +65,7 @@ With --http-port, it serves the health checks /livez and /readyz. The server is 
 	flags.IntVar(&f.opts.Port, "port", 0, "TCP port; 0 picks a free port")
 	flags.StringVar(&f.opts.Advertise, "advertise", "", "`host[:port]` at which clients reach the server, if it differs from --host")
 	flags.StringVar(&f.opts.Ledger, "ledger", "", "append the id of every call to this `file`")
-	flags.StringSliceVar(&f.opts.Ledgers, "ledgers", nil, "ledger `files` of all group members, if they all run on this machine; with --answers, the server looks up the outcome of other members' calls in them")
+	flags.StringSliceVar(&f.opts.Ledgers, "ledgers", nil, "ledger `files` of all group members, which must all run on this machine.  The server reads these files to tell a client whether a call ran on another member.  Has no effect without --answers and --ledger")
 	flags.StringVar(&f.opts.Answers, "answers", "", "`directory` for the reply cache, shared by the servers on one machine, so that each call runs only once (for \"loadtest run --contract once\")")
 	flags.IntVar(&f.httpPort, "http-port", 0, "TCP port for /livez and /readyz; 0 turns it off")
 	return without(cmd, "output", "timeout")

@@ -33,8 +33,12 @@ func newLock(g *globals) *cobra.Command {
 		Long: `lock acquires the lock NAME, runs COMMAND, and releases the lock when the command exits.  It exits with the command's exit code.
 If a signal interrupts the wait for the lock, the exit code is the usual one for that signal, such as 130 for Ctrl-C.
 
-Signals are forwarded to the command.  If no node can be reached for --ttl, the lock is lost.  The command and the processes that it started then get
-SIGTERM, followed by SIGKILL before anyone else can acquire the lock.  Processes that the command leaves behind are stopped before the lock is released.
+Signals are forwarded to the command.  Processes that the command leaves behind are stopped before the lock is released.
+
+If the lease cannot be renewed, for example because the nodes are unreachable, the lock counts as lost a tenth of --ttl before the lease expires.
+The command and the processes that it started then get SIGTERM.
+They get SIGKILL a twelfth of --ttl later (1.25 s by default), which is before anyone else can acquire the lock.  The exit code is then 1.
+
 The environment variable ` + fenceVariable + ` holds the fencing token, a number that increases with each new holder of the lock (docs/locks.md).`,
 		Example: `  pyro-cluster lock nightly-report -- ./report.sh
   pyro-cluster lock nightly-report --wait 0s --ttl 10s -- ./report.sh`,
@@ -70,11 +74,11 @@ func newElect(g *globals) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "elect NAME -- COMMAND [ARG...]",
 		Short: "Run a command on one of several machines, chosen by election (active/standby)",
-		Long: `elect runs COMMAND while this machine is the elected leader.  Start it on several machines: one runs the command, and the others stand by.  If the
-leader dies or loses its connection to the cluster, another machine is elected and starts its command.
+		Long: `elect runs COMMAND while this machine is the winner of the election NAME.  Start it on several machines: one runs the command, and the others stand
+by.  If the winner dies or loses its connection to the cluster, another machine is elected and starts its command.
 
-elect works like "pyro-cluster lock", except that it rejoins the election after it loses leadership.  It exits when it is stopped by a signal, or when
-the command exits on its own, in which case it returns the command's exit code.  "pyro-cluster ns holder NAME" prints the current leader.`,
+elect works like "pyro-cluster lock", except that it rejoins the election after it has lost the lock.  It exits when it is stopped by a signal, or when
+the command exits on its own, in which case it returns the command's exit code.  "pyro-cluster ns holder NAME" prints the current winner.`,
 		Example: "  pyro-cluster elect scheduler --value $(hostname):8000 -- ./scheduler --port 8000",
 		Args:    lockArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {

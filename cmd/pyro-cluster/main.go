@@ -82,7 +82,7 @@ Exit codes: 0 success; 1 the operation failed; 2 usage error; 3 nothing is reach
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return usageError(err, seeHelp(cmd)) })
 	flags := root.PersistentFlags()
 	flags.StringSliceVar(&g.nodes, "ns", []string{"localhost:9090"}, "nodes to connect to, as `host:port,...`; any one is enough")
-	flags.DurationVar(&g.timeout, "timeout", 10*time.Second, "timeout for the whole operation, retries included")
+	flags.DurationVar(&g.timeout, "timeout", 10*time.Second, "timeout for the whole operation, retries included; in a load test, for each call")
 	g.secure.add(flags)
 	flags.StringVar(&g.contextName, "context", "", "`name` of the context to take the connection settings from (default: the current context)")
 	flags.Var(urlFlag{&g.otlp}, "otlp", "export traces of calls to the OpenTelemetry collector at this `address` (such as localhost:4318) or URL")

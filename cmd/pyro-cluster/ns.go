@@ -152,7 +152,7 @@ func newNSLookup(g *globals) *cobra.Command {
 	return cmd
 }
 
-const consistencyUsage = "read consistency `level`, which sets how fresh the answer must be: linearizable, lease, age=500ms or revision=NUMBER"
+const consistencyUsage = "read consistency `level`, which sets how fresh the answer must be: linearizable, lease (as fresh and cheaper, but relies on the nodes' clocks), age=500ms or revision=NUMBER"
 
 func parseConsistency(s string) (naming.Consistency, error) {
 	c, err := naming.ParseConsistency(s)

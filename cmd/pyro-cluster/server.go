@@ -63,8 +63,8 @@ func newServer(g *globals) *cobra.Command {
 		Long: `server runs one node of the cluster. On SIGTERM or SIGINT it shuts down gracefully: it drains its calls, transfers
 leadership and exits with 0.
 
-To bootstrap a new cluster, start the nodes with empty data directories, their number in --expect and their addresses
-in --join. Later starts do not need either flag. To add a node to an existing cluster, start it with an empty data
+To bootstrap a new cluster, start the nodes with empty data directories.  Set --expect to the number of nodes, and --join to
+their addresses. Later starts do not need either flag. To add a node to an existing cluster, start it with an empty data
 directory and with --join but without --expect.
 
 With --tls-cert and --tls-key, clients connect over TLS. With --tls-client-ca, they also need a certificate from that
@@ -106,7 +106,7 @@ to standard error.`,
 
 func (f *serverFlags) add(cmd *cobra.Command) {
 	flags := cmd.Flags()
-	flags.String("config", "", "YAML `file` with settings, whose keys are the names of these flags.  Flags and environment variables take precedence.  Without --data-dir, the default is "+nodeFile+", if that file exists")
+	flags.String("config", "", "YAML `file` with settings, whose keys are the names of these flags.  Flags and environment variables take precedence.  If you give neither --config nor --data-dir, the node reads "+nodeFile+", if that file exists")
 	flags.StringVar(&f.node.DataDir, "data-dir", "", "`directory` for the node's log and snapshots (required)")
 	flags.StringVar(&f.node.Name, "name", "", "unique `name` of the node, in addition to its generated id")
 	flags.StringVar(&f.node.Host, "host", "localhost", "`host` to bind and to advertise")
@@ -119,7 +119,7 @@ func (f *serverFlags) add(cmd *cobra.Command) {
 	flags.StringSliceVar(&f.node.Join, "join", nil, "nodes to contact, as `host:raftport,...`; the list may include this node")
 	flags.StringVar(&f.node.PeerService, "peer-service", "", "fixed `host:raftport` that routes to any node, such as a Kubernetes Service; nodes use it to find each other while DNS still returns their old addresses")
 	flags.StringVar(&f.node.Advertise, "advertise", "", "`host[:port]` at which clients reach this node, if it differs from --host")
-	flags.StringVar(&f.node.RaftAdvertise, "raft-advertise", "", "`host[:port]` at which the other nodes reach this node, if the host differs from --advertise")
+	flags.StringVar(&f.node.RaftAdvertise, "raft-advertise", "", "`host[:port]` at which the other nodes reach this node (default: the host of --advertise, with --raft-port)")
 	flags.DurationVar(&f.node.RemoveDeadMembers, "remove-dead", server.DefaultRemoveDeadMembers, "remove a group member that joined without an id after it has been dead for this long; 0 means never.  The leader's value applies, so use the same value on all nodes")
 	flags.BoolVar(&f.node.HoldFormat, "hold-format", false, "keep the old log format after an upgrade, so that you can roll back to the previous release")
 	flags.DurationVar(&f.node.QuorumWait, "quorum-wait", 0, "at shutdown, wait up to this long for the other nodes to have a quorum without this node")
@@ -142,11 +142,11 @@ func (f *serverFlags) add(cmd *cobra.Command) {
 	f.gateway.Add(flags)
 	flags.BoolVar(&f.noGateway, "no-gateway", false, "disable the HTTP gateway; by default objects whose names match --gateway-expose can be called on --http-port")
 	flags.BoolVar(&f.node.Insecure, "insecure", false, "allow plain TCP between nodes on different machines")
-	flags.IntVar(&f.node.Limits.MaxConnections, "max-connections", server.DefaultMaxConnections, "maximum `number` of client connections; an extra eighth is allowed for clients that have few connections")
+	flags.IntVar(&f.node.Limits.MaxConnections, "max-connections", server.DefaultMaxConnections, "maximum `number` of client connections; the node accepts up to 12.5% more from clients that have fewer connections than the average")
 	flags.IntVar(&f.node.Limits.MaxConnectionsPerClient, "max-connections-per-client", 0, "maximum `number` of connections per client; 0 means no limit.  A client is identified by its authenticated name, or else by its host")
 	flags.IntVar(&f.node.Limits.MaxRate, "max-rate", 0, "maximum `number` of calls per second from one client; further calls wait.  0 means no limit")
 	flags.IntVar(&f.node.Limits.MaxCallsPerClient, "max-calls-per-client", server.DefaultMaxCallsPerClient, "maximum `number` of concurrent calls from one client on multiplexed connections; further calls are refused")
-	flags.StringVar(&f.maxMessage, "max-message-size", "1GiB", "maximum `size` of a request or result that passes through the node; requests are always limited to 64MiB as well")
+	flags.StringVar(&f.maxMessage, "max-message-size", "1GiB", "maximum `size` of a result that passes through the node; requests are limited to this size or to 64MiB, whichever is smaller")
 	flags.StringVar(&f.maxMemory, "max-memory-per-client", "512MiB", "maximum total `size` of one client's large requests in progress; further requests wait")
 	flags.DurationVar(&f.node.PollTime, "poll-time", 50*time.Microsecond, "how long the node busy-polls for a client's next request before it sleeps, which uses more CPU time but lowers latency; 0 disables polling")
 	flags.BoolVar(&f.node.AcceptPickle, "accept-pickle", false, acceptPickleUsage)
@@ -158,7 +158,7 @@ func (f *serverFlags) add(cmd *cobra.Command) {
 	flags.StringVar(&f.clientCA, "tls-client-ca", "", "PEM `file` or directory with the CAs that sign client certificates; clients must then present a certificate (mTLS)")
 	flags.Var(&enum{&f.clientTLS, []string{tlsRequired, tlsOptional}}, "tls", "whether clients must use TLS; optional also accepts clients without TLS or without a certificate, for use until all have migrated")
 	flags.Var(&enum{&f.logLevel, []string{"debug", "info", "warn", "error"}}, "log-level", "minimum log level")
-	flags.Var(&enum{&f.logFormat, []string{"text", "json"}}, "log-format", "log format")
+	flags.Var(&enum{&f.logFormat, []string{"text", "json"}}, "log-format", "format of log messages")
 }
 
 // followPorts derives the ports that were not given from --port.

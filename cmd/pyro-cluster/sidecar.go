@@ -37,12 +37,15 @@ func newSidecar(g *globals) *cobra.Command {
 		Use:   "sidecar NAME URI",
 		Short: "Add an unmodified Pyro server to a group or a replicated object",
 		Long: `sidecar runs next to the server at URI.  Once the server and the nodes respond, it adds the server to the group NAME with a lease.  When the sidecar is
-stopped, it removes the server from the group, so stop the sidecar before the server.  In the host part of URI, {ip} is replaced with POD_IP, written
-with dashes, as in 10-0-0-7.
+stopped, it removes the server from the group, so stop the sidecar before the server.  In the host part of URI, {ip} is replaced with the address in the
+environment variable POD_IP.  The address is written with dashes, such as 10-0-0-7, as in the DNS name of a Kubernetes pod.
 
 With --state, NAME is a replicated object in primary mode, and the group is called NAME.members.  The first sidecar creates the object from its server's
-state.  Each later sidecar overwrites its own server's state with the object's.  If that server has more data than the first server had, the sidecar stays
-unready instead.  At shutdown, a sidecar waits for its server's running calls.  To change the object later, use "pyro-cluster replicate".
+state.  Each later sidecar overwrites its own server's state with the object's.  To avoid losing data, the sidecar stays unready instead if its
+server seems to have data of its own, which means that its state is larger than the state that the object was created with.  --overwrite turns
+this check off.
+
+With --state, the sidecar also waits for its server's running calls at shutdown.  To change the object later, use "pyro-cluster replicate".
 
 /readyz returns 200 while the nodes can reach the server and, with --state, the server is in sync.  Otherwise it returns 503 with the reason, which is also logged.`,
 		Example: `  pyro-cluster sidecar greeter PYRO:greeter@10.0.0.7:7000 --http-port 8080

@@ -20,7 +20,9 @@ func newClusterStatus(g *globals) *cobra.Command {
 and each problem with its fix. Problems include stuck objects, topics and subscriptions: see docs/status.md.
 
 The exit code is 0 if the cluster is healthy, 1 if something needs an operator's attention, and 3 if there is no quorum.
-Without a quorum, writes and linearizable reads fail.`,
+Without a quorum, writes and linearizable reads fail.
+
+"pyro-cluster status" and "pyro-cluster cluster status" are the same command.`,
 		Example: "  pyro-cluster cluster status\n  pyro-cluster cluster status -o json",
 		Args:    exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -172,8 +172,10 @@ func (p Program) Import() *cobra.Command {
 		Short: "Register the names from an export or from a stock name server's database",
 		Long: `import registers the names and groups from the output of "pyro-cluster ns export", or from the database of a stock name server (pyro5-ns or pyro4-ns with -s sql:FILE).
 
-Existing names and groups are left unchanged unless you pass --force, so an import is safe to repeat.  The exit code is 1 if such an entry differs from the file.  Names and
-members with a lease are skipped, because their servers register them.  If a group has members that are not in the file, it keeps them, even with --force.`,
+Existing names and groups are left unchanged unless you pass --force, so an import is safe to repeat.  Without --force, the exit code is 1 if an
+existing name or group differs from the file.  Names and members with a lease are skipped, because their servers register them.
+
+A group may have members that are not in the file.  That alone does not count as a difference, and the group keeps them, even with --force.`,
 		Example: `  pyro-cluster ns import names.jsonl
   pyro-cluster ns import names.sqlite`,
 		Args: p.Exactly("FILE"),

@@ -35,7 +35,7 @@ type Flags struct {
 
 // Add adds the flags to a command.
 func (f *Flags) Add(flags *pflag.FlagSet) {
-	flags.StringVar(&f.expose, "gateway-expose", gateway.DefaultExpose, "expose objects over HTTP if the start of their name matches this regular `expression`; '' exposes all names (default "+gateway.DefaultExpose+")")
+	flags.StringVar(&f.expose, "gateway-expose", gateway.DefaultExpose, "expose objects over HTTP if the start of their name matches this regular `expression` (default "+gateway.DefaultExpose+", which matches names such as http.bank).  '' exposes all names")
 	flags.Lookup("gateway-expose").DefValue = "" // the help would double its backslash
 	flags.StringVar(&f.keyFile, "gateway-key-file", "", "`file` with one key per line; HTTP clients must send one of these keys")
 	flags.StringSliceVar(&f.origins, "gateway-cors", nil, "origins whose web pages may call objects (CORS), as `https://host,...`; '*' allows all origins")

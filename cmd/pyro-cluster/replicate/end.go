@@ -27,8 +27,10 @@ A newly started server creates the object again, and you can then restore the sa
 
 If stock servers serve the object, end stops replicating it and leaves the latest state on the members.  From then on, NAME resolves to
 whatever is registered under that name, if anything.  The command refuses if no member would keep the state, for example because none is running
-or the class has the instance mode "session".  With --force, it suspends the object, saves the state to a file, and then ends the object.  In
-primary mode, the members that respond also get that state.
+or the class has the instance mode "session".
+
+To end an object of stock servers in that case, pass --force.  The command then stops the object from taking calls, saves its state to a file, and
+ends it.  In primary mode, the members that still respond get the saved state too.
 
 ` + fileHelp,
 		Example: "  pyro-cluster replicate end bank\n  pyro-cluster replicate end bank --force --file bank.state",

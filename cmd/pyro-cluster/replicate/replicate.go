@@ -48,7 +48,7 @@ func New(p Program) *cobra.Command {
 	var d conductor.Definition
 	cmd := &cobra.Command{
 		Use:   "replicate NAME [URI...]",
-		Short: "Operate replicated objects, or make one from stock Pyro5 servers",
+		Short: "Manage replicated objects, or combine stock Pyro5 servers into one",
 		Long: `The subcommands inspect, export and remove replicated objects, whether they are served by pc.serve or by stock Pyro5 servers.  See
 docs/replicated-operations.md.
 
@@ -57,8 +57,8 @@ available as long as one member is alive, and a member that comes back gets the 
 programs.  The class needs two methods, which you name in --state: one returns the state as plain data, and the other sets it.  See
 docs/stock-replicas.md.
 
-With --mode primary, which is recommended, one member runs each call and the nodes commit the resulting state.  With --mode active, every member
-runs every call, so the class must be deterministic: it must not use the clock, random numbers or files.
+With --mode primary, one member runs each call and the nodes commit the resulting state.  This mode is recommended, but it is not the default.
+With --mode active, every member runs every call, so the class must be deterministic: it must not use the clock, random numbers or files.
 
 If you list the members by URI, they must all have the same state, unless --from names the member whose state to use.  With --group, the object
 starts with the state of the group's first member.  The command returns when the members are in sync.  To change the members later, run

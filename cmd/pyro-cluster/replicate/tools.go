@@ -193,7 +193,8 @@ func (p Program) newResume() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "resume NAME",
 		Short: "Start a replicated object after a restore",
-		Long: `resume starts a suspended object, and resets its members to the saved state.  First make sure that no other cluster is using those members.
+		Long: `After you restore a cluster from a backup, its replicated objects are suspended, and do not run calls.  resume starts such an object,
+and resets its members to the saved state.  First make sure that no other cluster is using those members.
 The command returns when a member is in sync, or after --timeout if the members are still loading the state.
 
 If the backup does not contain the state, the object takes the state from a server that has kept running.  If all its pc.serve servers are newly
@@ -207,7 +208,7 @@ started, you need --allow-empty.`,
 			return p.status(cmd, "resume", args[0])
 		},
 	}
-	cmd.Flags().BoolVar(&allowEmpty, "allow-empty", false, "start from the initial object if neither the backup nor a server has the state")
+	cmd.Flags().BoolVar(&allowEmpty, "allow-empty", false, "start from the object that was passed to pc.serve, if neither the backup nor a server has the state")
 	return cmd
 }
 

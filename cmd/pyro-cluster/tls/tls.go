@@ -186,7 +186,7 @@ func (p Program) renew() *cobra.Command {
 		Short: "Renew certificates, by default those that expire soon",
 		Long: `renew replaces certificates with new ones that have the same names.  Without a NAME, it renews every certificate that has less than a third of its lifetime left, including the CA's own.  Run it once a week.
 
-The keys do not change, so you only need to copy DIR/NAME.pem to the machine that uses it, and the certificate's key does not have to be in DIR.  To change a key, use "tls issue --replace".`,
+The keys do not change, so you only need to copy DIR/NAME.pem to the machine that uses it.  Renewal works even if the certificate's key is not in DIR.  To change a key, use "tls issue --replace".`,
 		Example: "  pyro-cluster tls renew pki\n  pyro-cluster tls renew pki joe --days 30",
 		Args: func(cmd *cobra.Command, args []string) error {
 			return p.Exactly("DIR")(cmd, args[:min(len(args), 1)])

@@ -55,7 +55,7 @@ With --clients, or the u key, each row is a client of the nodes.  A client is id
 requires permission to look up all names.
 
 Press c, t, f, r or b to sort by calls, time, failures, running calls or bytes.  Press o to show objects instead of methods, u to show clients, w to include
-calls that wait for changes, and q to quit.  With --once or -o json, or without a terminal, top prints once and exits.`
+long-polling calls such as watches, and q to quit.  With --once or -o json, or without a terminal, top prints once and exits.`
 
 // New returns the command.
 func New(p Program) *cobra.Command {

@@ -26,9 +26,9 @@ func (p Program) list() *cobra.Command {
 		Short:   "List durable topics, and topics with subscribers or published events",
 		Long: `topics lists the topics as one node sees them.  The columns are:
 
-  STREAMS    subscribers connected to that node
-  CALLBACKS  callback subscribers in the whole cluster
-  NODES      other nodes that have stream subscribers
+  STREAMS    subscribers that receive events over their own connection to that node
+  CALLBACKS  listeners in the whole cluster: Pyro objects that a node calls for each event
+  NODES      other nodes to which subscribers are connected
   PUBLISHED  events that the node has received for the topic since it started; for a durable topic, all events ever published`,
 		Example: `  pyro-cluster events topics
   pyro-cluster events topics --ns n2:9090 -o json`,

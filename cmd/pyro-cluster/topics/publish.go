@@ -34,7 +34,7 @@ A message that is valid JSON is sent as that value (5, true, null, [1,2], {"a":1
 
 When it reads standard input, the command survives an outage.  While no node is reachable, it prints a warning and stops reading, and the lines stay in order.  If it cannot tell whether a line has arrived, it does not resend the line: it reports the line, continues, and exits with an error at the end of the input.
 
-The command stops if the nodes reject a line, for example because the ACL denies the topic.  If some nodes reject the secret or the certificate and the others are down, it stops after 30 s.  If you give --timeout on the command line, it also stops when publishing a single line takes that long.  The timeout does not apply to the input as a whole.
+The command stops if the nodes reject a line, for example because the ACL denies the topic.  It also stops if all nodes reject the secret or the certificate.  If only some nodes reject them and the others are down, it first waits 30 s for one of the others to return.  If you give --timeout on the command line, the command stops when publishing a single line takes that long.  The timeout does not apply to the input as a whole.
 
 With --id, a durable topic stores the event only once, however often you repeat the command.  --delay postpones delivery to the consumer groups of a durable topic.`,
 		Example: `  pyro-cluster events pub news "hello, world"
@@ -69,7 +69,7 @@ With --id, a durable topic stores the event only once, however often you repeat 
 	flags := cmd.Flags()
 	flags.BoolVar(&f.allText, "string", false, "send every message as a string, even if it is valid JSON")
 	flags.StringVar(&f.id, "id", "", "idempotency `key`: a durable topic ignores an event whose id it has already seen")
-	flags.StringVar(&f.key, "key", "", "`key` that identifies what the events are about (durable topics only)")
+	flags.StringVar(&f.key, "key", "", "`key` of the events, such as a customer id; \"events replay --latest\" prints the last event of each key (durable topics only)")
 	flags.StringVar(&delay, "delay", "0", "delay delivery to consumer groups by this `time`, such as 90s or 7d (durable topics only)")
 	return p.WithoutOutput(cmd)
 }
