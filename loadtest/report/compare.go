@@ -75,8 +75,8 @@ func margin(figure string) float64 {
 //
 // Two single runs cannot show how much runs vary, so rate and p50 have a margin of 10 %, and p99 one of
 // 25 %.  B differs if it is beyond the margin at a significance level of 1 %.  It is the same if it is
-// within the margin with 95 % confidence, and else inconclusive.  A spread is the distance between the
-// confidence bounds.
+// within the margin with 95 % confidence, and else inconclusive.  The spread of these figures is the
+// distance between the confidence bounds, and the spread of the errors is one standard error.
 //
 //   - rate is tested with Student's t, on up to 20 successive parts of the phase.  With fewer than 5
 //     intervals on a side it is not judged.
