@@ -26,8 +26,11 @@ func (a *accounts) pay(call string, amount int) (receipt string, err error) {
 		return "", errors.New("duplicate key")
 	}
 	a.balance -= amount
-	a.calls[call] = fmt.Sprintf("paid %d", amount)
-	return a.calls[call], nil
+	receipt = fmt.Sprintf("paid %d", amount)
+	if call != "" { // Some calls have no key, such as those from a stock client.
+		a.calls[call] = receipt
+	}
+	return receipt, nil
 }
 
 // outcome is for [expose.Options].
