@@ -12,7 +12,7 @@ from typing import Protocol
 import Pyro5.api
 import pyro_cluster as pc
 import pytest
-from runtimes import Blocking
+from runtimes import by_key
 from things import BOUND, Thing, daemon_of, group_of, names
 from waiting import wait_until
 
@@ -69,12 +69,6 @@ def pair(shared_cluster):
     with serving(shared_cluster, first, second) as name:
         yield name, first, second
         first._proceed.set()
-
-
-def by_key(proxy, key):
-    if isinstance(proxy, Blocking):
-        return Blocking(proxy._loop, pc.by_key(proxy._target, key))
-    return pc.by_key(proxy, key)
 
 
 @pytest.mark.parametrize("earlier_calls", [0, 2], ids=["slow path", "fast path"])

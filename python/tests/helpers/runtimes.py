@@ -66,3 +66,9 @@ class Blocking:
         with contextlib.suppress(StopAsyncIteration):
             while True:
                 yield self.__anext__()
+
+
+def by_key(proxy, key):
+    if isinstance(proxy, Blocking):
+        return Blocking(proxy._loop, pc.by_key(proxy._target, key))
+    return pc.by_key(proxy, key)

@@ -1,4 +1,4 @@
-"""The client program of the soak: python soak_callers.py blocking|asyncio
+"""The client program of the soak: python soak_callers.py blocking|asyncio|options
 
 It keeps its counts in KIND.json, and exits at the first wrong reply or unexpected error. The first line of its input
 stops the calls. After the second, it compares the banks with its ledgers, and ends.
@@ -6,6 +6,7 @@ stops the calls. After the second, it compares the banks with its ledgers, and e
 
 import collections
 import contextlib
+import itertools
 import json
 import logging
 import math
@@ -124,6 +125,52 @@ class Callers:
                 yield "hasty writes acknowledged"
 
 
+class CallersWithOptions(Callers):
+    """Uses what is off by default: multiplexing, the options for failures, calls by key, and limits of methods."""
+
+    def activities(self):
+        return [
+            (self._transfer("bank"), 1),
+            *((self._echo(name), 1) for name in ECHOES),
+            (self._time_out_in_group(), 0.3),
+            *((self._predict(), 2) for _ in range(4)),
+            (self._call_by_key(), 1),
+            *((self._read_tokens(), 0.5) for _ in range(3)),
+        ]
+
+    def _predict(self):
+        model = self._cluster.proxy("model", retry_on=LookupError, hedge_after=0.2, silence_timeout=0.5)
+        while True:
+            text = str(uuid.uuid4())
+            # On a busy machine the client may eject the healthy member for a while, and has only the faulty one left.
+            try:
+                reply = model.predict(text)
+            except (LookupError, pc.NotExecuted) as error:
+                assert isinstance(error, LookupError) or error.code == "unavailable", error
+                yield "predictions that no member has served"
+            else:
+                assert reply == text
+                yield "predictions"
+
+    def _call_by_key(self):
+        model = self._cluster.proxy("model")
+        while True:
+            key = str(uuid.uuid4())
+            assert runtimes.by_key(model, key).cached(key) == key
+            assert {member.id for member in self._cluster.members("model")} <= {"model-0", "model-1"}
+            yield "calls by key"
+
+    def _read_tokens(self):
+        model = self._cluster.proxy("model")
+        while True:
+            wanted = random.choice([0, 2, 5])
+            stream = model.tokens(5)
+            with contextlib.suppress(pc.CommunicationError):  # A stream ends with its server.
+                assert list(itertools.islice(stream, wanted)) == list(range(wanted))
+            stream.close()
+            yield "limited streams"
+
+
 def call_an_echo(cluster, name):
     assert cluster.proxy(random.choice(ECHOES)).echo(name) == name
 
@@ -205,9 +252,10 @@ def exit_at_once(failure):
 def main(kind):
     logging.basicConfig(level=logging.WARNING, format="%(asctime)s %(message)s")
     threading.excepthook = exit_at_once
-    runtime = runtimes.asyncio_connect() if kind == "asyncio" else contextlib.nullcontext(pc.connect)
-    with runtime as connect, connect(timeout=TIMEOUT) as cluster:
-        callers = Callers(kind, connect, cluster)
+    runtime = contextlib.nullcontext(pc.connect) if kind == "blocking" else runtimes.asyncio_connect()
+    callers_class, options = (CallersWithOptions, {"multiplex": True}) if kind == "options" else (Callers, {})
+    with runtime as connect, connect(timeout=TIMEOUT, **options) as cluster:
+        callers = callers_class(kind, connect, cluster)
         runner = Runner(kind, callers.activities())
         sys.stdin.readline()
         runner.stop()

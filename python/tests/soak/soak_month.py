@@ -109,7 +109,7 @@ class ServerChanges:
         """Replace both replicas of the bank, which moves its primary, and one instance of two other services."""
         self._system.release += 1
         with ThreadPoolExecutor() as pool:
-            others = [self._rng.choice(["echo", "jobs"]), self._rng.choice(["go.group", "go.replicated"])]
+            others = [self._rng.choice(["echo", "jobs", "model"]), self._rng.choice(["go.group", "go.replicated"])]
             restarts = [pool.submit(self._system.restart_server, service, 1) for service in others]
             for instance in (0, 1):
                 self._system.restart_server("bank", instance)
@@ -118,7 +118,7 @@ class ServerChanges:
 
     def server_crashes(self):
         # The method of the Go group is not idempotent, so a crash there would rightly fail a call.
-        victims = [("bank", 0), ("bank", 1), ("vault", 1), ("echo", 1), ("jobs", 1), ("go.replicated", 1)]
+        victims = [("bank", 0), *((name, 1) for name in ["bank", "vault", "echo", "jobs", "model", "go.replicated"])]
         self._system.restart_server(*self._rng.choice(victims), signal.SIGKILL)
 
     def primary_pauses(self):

@@ -1,8 +1,9 @@
-"""The servers and the worker of the soak: python soak_servers.py KIND NAME RELEASE HOST"""
+"""The servers and the worker of the soak: python soak_servers.py KIND NAME RELEASE HOST INSTANCE"""
 
 import asyncio
 import logging
 import os
+import random
 import sys
 import time
 
@@ -73,6 +74,33 @@ class Echo:
         yield from range(limit)
 
 
+class Model:
+    """A faulty member gives the options for failures something to do: some of its calls raise, refuse or are slow."""
+
+    def __init__(self, is_faulty):
+        self._is_faulty = is_faulty
+
+    @pc.read_only
+    async def predict(self, text):
+        fault = random.choice(["raises", "refuses", "slow", *[None] * 7]) if self._is_faulty else None
+        if fault == "raises":
+            raise LookupError("the model is not loaded")
+        if fault == "refuses":
+            raise pc.Unavailable("no database")
+        await asyncio.sleep(1 if fault == "slow" else 0.02)
+        return text
+
+    @pc.read_only
+    def cached(self, key):
+        return key
+
+    @pc.read_only
+    async def tokens(self, limit):
+        for number in range(limit):
+            await asyncio.sleep(0.02)
+            yield number
+
+
 def work(topic):
     vault = pc.connect(timeout=TIMEOUT, lazy=True).proxy("vault")
 
@@ -86,7 +114,7 @@ def work(topic):
     pc.work(topic, handle, durable="workers", concurrency=2)
 
 
-def main(kind, name, release, host):
+def main(kind, name, release, host, instance):
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(message)s")
     if kind == "worker":
         work(name)
@@ -94,6 +122,11 @@ def main(kind, name, release, host):
         # Each release has a method of its own, which the nodes and the clients must forget with it.
         setattr(Echo, f"only_in_release_{release}", Echo.echo)
         pc.serve(name, Echo(), host=host, acl=True)
+    elif kind == "model":
+        model = Model(is_faulty=instance == "1")
+        # With a single slot, a stream that leaks its slot blocks all later streams at this member.
+        limits = {"tokens": 1, "predict": 4}
+        pc.serve(name, model, host=host, acl=True, member=f"{name}-{instance}", max_concurrency_of=limits)
     else:
         pc.serve(name, Bank(), host=host, replicated=True, state_version=int(release))
 

@@ -17,7 +17,12 @@ HOST = "192.0.2.1"  # It is not on loopback, which nodes trust more. "make soak"
 
 # A restart would hide a leak. So this node, the first instance of most services and the callers are never restarted.
 ELDER = "n1"
-CALLERS = {"blocking": "soak-callers blocking", "asyncio": "soak-callers asyncio", "go": "soak-callers-go"}
+CALLERS = {
+    "blocking": "soak-callers blocking",
+    "asyncio": "soak-callers asyncio",
+    "options": "soak-callers options",
+    "go": "soak-callers-go",
+}
 # These are the services, with their language and kind. Each has the instances NAME-0 and NAME-1.
 SERVICES = {
     "bank": ("python", "replicated"),
@@ -26,6 +31,7 @@ SERVICES = {
     "jobs": ("python", "worker"),
     "go.group": ("go", "group"),
     "go.replicated": ("go", "replicated"),
+    "model": ("python", "model"),
 }
 
 ACL = """
@@ -157,7 +163,7 @@ class System(Fleet):
             self.start(name, Command(f"go {kind} {service} {address}", env))
         else:
             release = 0 if service == "vault" else self.release
-            self.start(name, Command(f"soak-server {kind} {service} {release} {HOST}", env))
+            self.start(name, Command(f"soak-server {kind} {service} {release} {HOST} {instance}", env))
         is_ready = "waits for jobs" if kind == "worker" else f"{service}: ready"
         self.wait_until(lambda: is_ready in output(name))
 
