@@ -70,7 +70,8 @@ func (c *call) decline(ctx context.Context, a *attempt) (done bool, err error) {
 }
 
 // pickAfterDecline chooses the next member for a declined call.  It returns nil if none is left.
-// Unlike other retries, the call does not fall back on ejected members.
+// Unlike other retries, the call does not fall back on members that do not answer.  It does fall back on
+// outliers, which may have recovered, or may only be slow.
 func (c *call) pickAfterDecline(v *view, now int64) *replica {
 	excluded := slices.Concat(c.tried, c.declined)
 	for i := range v.candidates {

@@ -141,7 +141,7 @@ func TestRetryOnPrefersTheZone(t *testing.T) {
 	})
 }
 
-func TestRetryOnEjectsAndSkipsTheRaisingMember(t *testing.T) {
+func TestRetryOnEjectsTheRaisingMember(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		g := groupOf(3, expose.ReadOnly, answer)
@@ -151,11 +151,51 @@ func TestRetryOnEjectsAndSkipsTheRaisingMember(t *testing.T) {
 		for range 500 {
 			mustCall(t, p, "work")
 		}
-		before := broken.count(&broken.calls)
-		inTurn(g, raise(errDatabaseDown))
-		err := p.Call(t.Context(), "work", nil)
-		if calls := broken.count(&broken.calls); err != errDatabaseDown || before > 50 || calls != before {
-			t.Errorf("got %v; the raising member got %d of 500 calls, and %d more while ejected", err, before, calls-before)
+		if calls := broken.count(&broken.calls); calls > 50 {
+			t.Errorf("the raising member got %d of 500 calls, want at most 50", calls)
+		}
+	})
+}
+
+// The databases of two members restart one after the other.  The first member is still an outlier when
+// the second begins to decline.
+func TestDeclinedCallFallsBackOnAnOutlier(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		g := groupOf(2, expose.ReadOnly, answer)
+		p := g.proxy(t, Options{RetryOn: retryOnDatabase})
+		for _, name := range []string{"a", "b"} {
+			g.replica(name).set(raise(errDatabaseDown))
+			for range 500 {
+				mustCall(t, p, "work")
+				time.Sleep(50 * time.Millisecond)
+			}
+			g.replica(name).set(answer)
+		}
+	})
+}
+
+// HedgeAfter makes an outlier of a member that is only slow, and the quick member declines some calls.
+func TestDeclinedCallFallsBackOnASlowMember(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		g := groupOf(2, expose.ReadOnly, answer)
+		quick := g.replica("a")
+		quick.set(func(_ context.Context, method string) error {
+			if method == "work" && quick.count(&quick.calls)%10 == 0 {
+				return errDatabaseDown
+			}
+			return nil
+		})
+		g.replica("b").set(func(_ context.Context, method string) error {
+			if method == "work" {
+				time.Sleep(40 * time.Millisecond)
+			}
+			return nil
+		})
+		p := g.proxy(t, Options{RetryOn: retryOnDatabase, HedgeAfter: 20 * time.Millisecond})
+		for range 1000 {
+			mustCall(t, p, "work")
 		}
 	})
 }

@@ -40,10 +40,10 @@ func (r *replica) isHealthy(now int64) bool {
 	return r.standing(now) == inService && r.outlier.Load() == 0
 }
 
-// isEjected reports whether the replica is ejected, also as an outlier that is not due for a trial call.
+// isEjected reports whether the replica is ejected because it is stalled or down.  Outliers do not count.
 func (r *replica) isEjected(now int64) bool {
 	s := r.standing(now)
-	return s == stalled || s == down || now < r.outlier.Load()
+	return s == stalled || s == down
 }
 
 // Members are tried in the order of their tiers, the lowest first.  Ejected members come last, but
