@@ -12,7 +12,7 @@ import (
 // refills at budgetRate tokens a second: a few callers always have enough, and many callers find a
 // reserve when a member dies.
 //
-// A retry without a token waits; it is never refused.
+// A retry without a token waits, unless a member has declined the call or refused it as overloaded.
 const (
 	budgetShare   = 5 // calls that earn one token
 	budgetRate    = 10

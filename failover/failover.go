@@ -53,8 +53,9 @@ type Options struct {
 	// Refresh is the maximum age of the member list while calls are made; zero or less means 2 s.
 	// The list is also fetched again after a failure.  A [Follower] reports changes at once.
 	Refresh time.Duration
-	// Zone, if not empty, is the preferred zone.  Members of other zones are called only when no
-	// member of this zone answers.
+	// Zone, if not empty, is the preferred zone.  Members of other zones are called when no member of
+	// this zone can serve a call.  They may also get the hedge of a read-only call that has used half of
+	// its timeout, unless NoHedging is set.
 	Zone string
 	// Pick is the load-balancing policy; nil means power of two choices, by weights, latencies and
 	// calls in flight, with outlier detection.
