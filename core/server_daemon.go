@@ -66,7 +66,7 @@ type Daemon struct {
 	cutOff      *time.Timer   // deadline of a Shutdown that did not wait, or nil
 	evictions   []*time.Timer // see evictQueuesBefore
 	conns       map[*serverConn]struct{}
-	refusing    int
+	refusing    []*serverConn           // connections beyond the limits that await their refusal, oldest first
 	cancelCalls context.CancelCauseFunc // ends the contexts of the calls, but closes nothing; nil before Serve
 }
 
@@ -243,13 +243,16 @@ func (d *Daemon) pause(delay time.Duration) bool {
 func (d *Daemon) start(ctx context.Context, nc net.Conn) {
 	c := newServerConn(d, nc)
 	full := c.quota == nil
+	if full {
+		d.makeRoomToRefuse()
+	}
 	d.mu.Lock()
-	drop := d.closed || (full && d.refusing >= maxRefusing)
+	drop := d.closed || (full && len(d.refusing) >= maxRefusing)
 	if !drop {
 		d.conns[c] = struct{}{}
 		d.running.Add(1)
 		if full {
-			d.refusing++
+			d.refusing = append(d.refusing, c)
 		}
 	}
 	d.mu.Unlock()
@@ -270,6 +273,24 @@ func (d *Daemon) start(ctx context.Context, nc net.Conn) {
 			c.serve(ctx)
 		}
 	})
+}
+
+// makeRoomToRefuse closes the connection that has waited longest for its refusal, if too many
+// wait.  A router or a node takes a connection that is closed without a reply for a dead server, so
+// clients that send nothing must not keep the others from getting a reply.
+//
+// With TLS the oldest connection stays.  It may be waiting for CPU time, and then no handshake would
+// ever finish.
+func (d *Daemon) makeRoomToRefuse() {
+	d.mu.Lock()
+	if len(d.refusing) < maxRefusing || d.opts.TLS != nil {
+		d.mu.Unlock()
+		return
+	}
+	oldest := d.refusing[0]
+	d.refusing = slices.Delete(d.refusing, 0, 1)
+	d.mu.Unlock()
+	oldest.cut()
 }
 
 func (d *Daemon) forget(c *serverConn, refused bool) {
@@ -295,7 +316,7 @@ func (d *Daemon) ended(c *serverConn, refused bool) {
 	d.mu.Lock()
 	delete(d.conns, c)
 	if refused {
-		d.refusing--
+		d.refusing = slices.DeleteFunc(d.refusing, func(other *serverConn) bool { return other == c })
 	}
 	last := d.draining.Load() && !d.serving && len(d.conns) == 0
 	d.mu.Unlock()

@@ -160,8 +160,8 @@ const (
 	messageTimeout = 30 * time.Second
 	// maxConnectBytes limits CONNECT, which comes from unauthenticated clients.
 	maxConnectBytes = 1 << 20
-	// maxRefusing is how many clients beyond MaxConnections are told the reason at a time.  Others
-	// are disconnected without one.
+	// maxRefusing is how many clients beyond MaxConnections are told the reason at a time.  If more
+	// connect, some are disconnected without one.
 	maxRefusing = 64
 	// daemonID is the id of the object that every daemon has.
 	daemonID = "Pyro.Daemon"

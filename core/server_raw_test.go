@@ -579,10 +579,35 @@ func TestMaxConnections(t *testing.T) {
 	eventually(t, func() bool {
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		return len(d.conns)-d.refusing < 2
+		return len(d.conns)-len(d.refusing) < 2
 	})
 	connectRaw(t, d, "account").expectOpen()
 	second.expectOpen()
+}
+
+// A router takes a connection that is closed without a reply for a dead server, and gives up its running
+// calls.  So clients that never send their handshakes must not keep a full server from replying to others.
+func TestFullServerRepliesDespiteSilentClients(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		_, d, _ := serveInMemory(t, DaemonOptions{MaxConnections: 1})
+		connectRaw(t, d, "account")
+		oldest := dialRaw(t, d)
+		for range 2 * maxRefusing {
+			dialRaw(t, d)
+		}
+		synctest.Wait()
+		began := time.Now()
+		last := dialRaw(t, d)
+		last.sendBytes(connectFrame(t))
+		if m := last.receive(); m.Type != wire.MsgConnectFail {
+			t.Errorf("got %+v, want a refusal", m.Header)
+		}
+		oldest.expectClosed()
+		if waited := time.Since(began); waited > 0 {
+			t.Errorf("the oldest silent client stayed for %v, want it closed to make room", waited)
+		}
+	})
 }
 
 func TestHandshakeTimeout(t *testing.T) {
