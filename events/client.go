@@ -62,6 +62,9 @@ type ClientOptions struct {
 	// PublishRetryTimeout is how long [Client.Publish] and [Client.PublishAsync] keep trying while it is
 	// certain that no node has an event. Later events wait behind it. Zero means 30 s, and a negative
 	// value means no limit.
+	//
+	// The timeout also ends an attempt that is in flight, whose outcome is then unknown.  A healthy node
+	// can hold an attempt for [BlockTimeout] while a subscriber is slow, so choose a longer timeout than that.
 	PublishRetryTimeout time.Duration
 	// Logger gets failovers and losses of events. Nil discards them.
 	Logger *slog.Logger
