@@ -38,7 +38,8 @@ func TestUpgradeRolling(t *testing.T) {
 
 // rollingUpgrade upgrades three nodes one after the other, while clients register
 // names and append events, and one holds a lock.  Nodes of both versions lead, send each other
-// snapshots and events, and have the same state.  A node can go back until the last one is upgraded.
+// snapshots and events, and have the same state.  A node can go back until the last one is upgraded,
+// and also afterwards if the release has the same log format.
 func rollingUpgrade(t *testing.T, commit string, oldFormat uint8) {
 	old, present := releases.Program(t, commit), e2e.Program(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
@@ -103,6 +104,14 @@ func rollingUpgrade(t *testing.T, commit string, oldFormat uint8) {
 	u.launch(ctx, t, last, present)
 	eventually(t, "the new format", func() bool { return u.format(ctx, t) == fsm.Format })
 	mustWork(fsm.Format)
+	if oldFormat == fsm.Format {
+		t.Log("all nodes go back, since the format is the same")
+		for i := range last + 1 {
+			u.stop(t, i)
+			u.launch(ctx, t, i, old)
+			mustWork(oldFormat)
+		}
+	}
 	stopWriting()
 	writers.Wait()
 	u.ledger.Check(t, at(u.Addresses()...))
