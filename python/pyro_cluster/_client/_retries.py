@@ -63,6 +63,10 @@ class Retries:
         call.note_error(member, declined.error)
         if declined.has_run:
             call.note_raised(declined.error)
+        # A hedge's exception may be the right answer, so its member must stay available if the first one is lost.
+        is_hedge = member is self.hedge and bool(call.attempts)
+        if is_hedge and declined.has_run and not call.options.retries(declined.error):
+            return
         self._tried.append(member)
         self._failed_at = time.monotonic()
         self._declines.members.append(member)
@@ -336,6 +340,8 @@ class Retries:
         if another is None or not self._declines.allow_another() or not self._pay(is_hedge=may_be_busy):
             return None
         self._warn_of_silence()
+        if another is self.hedge:
+            self.hedge = None  # This attempt is a failover, whose exception ends the call.
         return another
 
     def _warn_of_silence(self) -> None:

@@ -52,6 +52,21 @@ def test_a_hedge_that_raises_never_ends_the_first_attempt(group, error):
     assert len(group.runs) == 2
 
 
+@pytest.mark.parametrize("options", [{}, {"silence_timeout": 0.3}, {"retry_on": DatabaseDown}])
+@pytest.mark.parametrize("fault", ["freezes", "crashes"])
+@in_group(members=2)
+def test_the_exception_of_a_hedged_method_arrives_if_the_first_member_is_lost(group, fault, options):
+    slow_down_first(group, 60)
+    group.errors[1] = KeyError
+    if fault == "freezes":
+        group.scheduler.later(0.01, lambda: group.stop(0))
+    else:
+        group.crash(0, after=0.2)
+    error, took = group.timed(group.proxy(hedge_after=0.05, **options).read)
+    assert type(error) is KeyError
+    assert took < 2
+
+
 @in_group(members=2)
 def test_a_hedge_whose_member_hangs_does_not_fail_the_call(group):
     slow_down_first(group, 0.2)
