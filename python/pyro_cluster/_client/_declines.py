@@ -13,12 +13,13 @@ _MAX_DECLINES = 5
 
 
 class Declines:
-    """The live members that could not serve one call. The call asks none of them again, and never backs off."""
+    """The live members that could not serve one call. The call asks none of them again."""
 
     def __init__(self, group: Group, call: Call) -> None:
         self._group, self._call = group, call
         self.members: list[Member] = []
         self._paid = 0  # the number of tokens taken from the retry budget
+        self._refunded = 0
 
     def allow_another(self) -> bool:
         """Report whether the call may go to one more member, and pay for that."""
@@ -34,8 +35,9 @@ class Declines:
         return True
 
     def refund(self) -> None:
-        for _ in range(self._paid):
+        for _ in range(self._paid - self._refunded):
             self._group.retry_budget.give_back()
+        self._refunded = self._paid
 
     def failure(self) -> BaseException:
         """Return the exception for a call that no further member gets."""

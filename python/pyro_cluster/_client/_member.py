@@ -73,7 +73,7 @@ def is_denial(error: BaseException) -> bool:
     return isinstance(error, ssl.SSLError) and error.errno == ssl.SSL_ERROR_SSL and "EOF" not in str(error)
 
 
-def _is_pool_full(error: BaseException) -> bool:
+def is_pool_full(error: BaseException) -> bool:
     return isinstance(error, Refused) and "no free workers" in str(error)
 
 
@@ -341,7 +341,7 @@ class Member:
 
     def eject(self, error: BaseException) -> None:
         """Prefer other members until this one answers a call or a probe."""
-        may_be_busy = isinstance(error, TimeoutError) or _is_pool_full(error)
+        may_be_busy = isinstance(error, TimeoutError) or is_pool_full(error)
         self.is_only_busy = may_be_busy and (self.is_only_busy or not self.ejected)
         if not self.ejected and not self._dialer.runtime.closed:
             self.ejected = True
@@ -422,4 +422,4 @@ class Member:
         elif evidence is Evidence.NONE:
             self.silent_since = min(self.silent_since, time.monotonic())
         self.eject(error)
-        self.is_only_busy = _is_pool_full(error)
+        self.is_only_busy = is_pool_full(error)

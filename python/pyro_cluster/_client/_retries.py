@@ -19,7 +19,7 @@ from ._connection import Refused
 from ._crashes import Crashes
 from ._declines import Declines
 from ._group import Group
-from ._member import CONNECT_TIMEOUT, PROBE_AFTER, Member, is_denial
+from ._member import CONNECT_TIMEOUT, PROBE_AFTER, Member, is_denial, is_pool_full
 from ._outcome import Declined, Failed
 from ._session import KEEPALIVE_TIMEOUT
 
@@ -167,7 +167,11 @@ class Retries:
                 return self._member_for_slow_attempt() or self._member_for_hedge()
             await self._limit_crashes()
             if self._declines.members:
-                return self._member_after_decline()
+                if member := self._member_after_decline():
+                    return member
+                self._declines.refund()  # The waiting calls would otherwise use up the budget.
+                await self._next_round()
+                continue
             if time.monotonic() >= call.deadline:
                 raise call.timed_out(group.name)
             member = self._pick(self._tried)
@@ -185,12 +189,19 @@ class Retries:
             raise call.failure(group.name, str(Closed()))
         raise Closed
 
-    def _member_after_decline(self) -> Member:
-        """Return a member that the call has not asked. If there is none, the caller gets the error at once."""
-        ejected = [member for member in self._group.members if member.ejected]
-        stays_with_key = self._call.key_hash is not None
-        member = None if stays_with_key else self._pick([*self._tried, *ejected])
-        if member is None or not self._declines.allow_another() or not self._pay(is_hedge=False):
+    def _member_after_decline(self) -> Member | None:
+        """Return a member that the call has not asked, or None to wait for one that had no free connection.
+
+        If there is neither, the caller gets the error at once.
+        """
+        call = self._call
+        if call.key_hash is not None:
+            raise self._declines.failure()
+        gone = [member for member in self._group.members if member.ejected and not member.is_only_busy]
+        member = self._pick([*self._tried, *gone])
+        has_met_full_pool = any(is_pool_full(call.errors[each.location]) for each in self._tried)
+        has_candidate = member is not None or has_met_full_pool
+        if not has_candidate or not self._declines.allow_another() or not self._pay(is_hedge=False):
             raise self._declines.failure()
         return member
 

@@ -118,6 +118,16 @@ def test_unavailable_moves_a_plain_call(group):
     assert group.proxy().plain() in (1, 2)
 
 
+@pytest.mark.parametrize("error", [DatabaseDown, UNAVAILABLE])
+@in_group(members=2)
+def test_a_declined_call_waits_for_a_member_that_has_no_free_connection(group, error):
+    break_first(group, error)
+    group.seconds[1], group.daemons[1]._max_connections = 0.1, 10
+    # More calls have to wait than the retry budget has tokens.
+    results = group.load(group.proxy(retry_on=DatabaseDown).read, rate=500, seconds=0.6)
+    assert {result for result, _ in results} == {1}
+
+
 def test_an_interceptor_sees_one_call(monkeypatch):
     seen = []
 
