@@ -330,7 +330,10 @@ class AsyncProxy(_Base, Generic[T]):
     _generators: tuple[str, ...] = ()  # the methods that a stub offers as async generators
 
     async def __aenter__(self) -> Self:
-        return self._enter()
+        bound = self._enter()
+        for name in self._generators:
+            _add_generator(bound, name)
+        return bound
 
     async def __aexit__(self, *exc_info: object) -> None:
         self._blocks.exit(sys._getframe(1))

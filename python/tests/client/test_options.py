@@ -104,6 +104,18 @@ def test_a_typed_call_by_key_stays_with_its_member(cluster, pair):
     assert (raised.value.code, second._runs) == ("unavailable", 0)
 
 
+def test_a_stub_keeps_its_generators_in_a_block(shared_cluster, pair):
+    class Feed(Protocol):
+        def feed(self) -> AsyncIterator[int]: ...
+
+    async def main():
+        cluster = await pc.aio.connect(shared_cluster.address, timeout=BOUND)
+        async with cluster, cluster.stub(pair[0], Feed) as stub:
+            return [number async for number in stub.feed()]
+
+    assert asyncio.run(main()) == [0]
+
+
 def test_a_stub_by_key_keeps_its_generators(shared_cluster, pair):
     class Feed(Protocol):
         def feed(self) -> AsyncIterator[int]: ...
