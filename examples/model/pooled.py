@@ -4,6 +4,7 @@ import logging
 import math
 import multiprocessing
 import os
+import signal
 import threading
 from concurrent.futures import ProcessPoolExecutor
 from concurrent.futures.process import BrokenProcessPool
@@ -18,7 +19,8 @@ def bits_of_factorial(number: int) -> int:
 
 
 def exit_with_server() -> None:
-    """Keep a process of the pool from outliving a server that was killed."""
+    """Let a process of the pool finish its work after Ctrl-C, but not outlive a server that was killed."""
+    signal.signal(signal.SIGINT, signal.SIG_IGN)
 
     def wait_and_exit() -> None:
         if server := multiprocessing.parent_process():

@@ -167,6 +167,13 @@ def test_the_pool_is_replaced_after_one_of_its_processes_has_died(load_module):
     solver._pool.shutdown()
 
 
+def test_the_pool_survives_ctrl_c(load_module):
+    """A terminal sends SIGINT to all processes of the program, and the server then drains its calls."""
+    solver = load_module("pooled").Solver()
+    with solver._pool as pool:
+        assert pool.submit(signal.raise_signal, signal.SIGINT).exception() is None
+
+
 def test_the_pool_ends_with_a_server_that_is_killed(cluster):
     with subprocess.Popen([sys.executable, EXAMPLE / "pooled.py"], stdout=subprocess.PIPE) as server:
         try:
