@@ -117,7 +117,7 @@ func (p *pipe) checkNodes(ctx context.Context, c *events.Client) outage {
 		return outage{}
 	}
 	for _, try := range failed.Tries {
-		if p.IsHandshakeFailure(try.Err) {
+		if p.IsHandshakeFailure != nil && p.IsHandshakeFailure(try.Err) {
 			return outage{cause: try.Err, isRefusal: true}
 		}
 	}

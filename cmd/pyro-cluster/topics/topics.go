@@ -29,6 +29,7 @@ type Program struct {
 	// does not count, since it is meant for commands that end by themselves.
 	TypedTimeout func(cmd *cobra.Command) time.Duration
 	// IsHandshakeFailure reports whether a node has answered, but disagrees on TLS or credentials.
+	// It may be nil.
 	IsHandshakeFailure func(err error) bool
 	// Print writes value as JSON, or calls table for the human-readable form, with tabs between cells.
 	Print func(w io.Writer, value any, table func(w io.Writer)) error
