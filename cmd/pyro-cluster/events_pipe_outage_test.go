@@ -76,19 +76,31 @@ func TestPipeEndsIfTheReachableNodesRefuseIt(t *testing.T) {
 
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second+deadline)
 	defer cancel()
-	pipes := map[string]*runningPipe{
-		"plain": runPipe(ctx, "events", "pub", "orders", "-", "--ns", refusing+","+down),
-		"key":   runPipe(ctx, "events", "pub", "orders", "-", "--ns", down+","+refusing, "--key", "k"),
+	plain := runPipe(ctx, "events", "pub", "orders", "-", "--ns", refusing+","+down)
+	// These wait for the node that is down, which may accept the secret.
+	patient := map[string]*runningPipe{
+		"key":     runPipe(ctx, "events", "pub", "orders", "-", "--ns", down+","+refusing, "--key", "k"),
+		"timeout": runPipe(ctx, "events", "pub", "orders", "-", "--ns", down+","+refusing, "--timeout", "1h"),
 	}
-	for _, pipe := range pipes {
+	for _, pipe := range patient {
 		fmt.Fprintln(pipe.in, "first")
 	}
-	for name, pipe := range pipes {
-		code := <-pipe.code
-		text := pipe.warnings()
-		namesCause := strings.Contains(text, "line 1 may not be published") && strings.Contains(text, "--secret-file")
-		if code != exitRefused || !namesCause || strings.Contains(text, "no node is reachable") {
-			t.Errorf("%s: exit %d, stderr %q, want a refusal that names the line and the secret", name, code, text)
+	fmt.Fprintln(plain.in, "first")
+
+	code := <-plain.code
+	text := plain.warnings()
+	namesCause := strings.Contains(text, "line 1 may not be published") && strings.Contains(text, "--secret-file")
+	if code != exitRefused || !namesCause || strings.Contains(text, "no node is reachable") {
+		t.Errorf("exit %d, stderr %q, want a refusal that names the line and the secret", code, text)
+	}
+	for name, pipe := range patient {
+		select {
+		case code := <-pipe.code:
+			t.Errorf("%s: exit %d, stderr %q, want the pipe to keep waiting", name, code, pipe.warnings())
+		case <-time.After(5 * time.Second): // longer than one check of the nodes
+			if text := pipe.warnings(); !strings.Contains(text, "no node accepts the connection") {
+				t.Errorf("%s: stderr %q, want a warning", name, text)
+			}
 		}
 	}
 }

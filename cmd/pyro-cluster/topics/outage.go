@@ -59,6 +59,8 @@ func (p *pipe) reportingOutages(ctx context.Context, c *events.Client, publish f
 // watchNodes reports each change of the nodes' reachability, and returns the last state.  It runs until
 // ctx ends, or until it gives up because of refusals.
 func (p *pipe) watchNodes(ctx context.Context, c *events.Client) (last outage, hasGivenUp bool) {
+	// A pipe that has a timeout waits for that long, and one that appends waits without a limit.
+	mayGiveUp := p.timeout <= 0 && !p.needsDurableTopic()
 	var refusedFor time.Duration // since a node has last answered
 	for {
 		began := time.Now()
@@ -82,7 +84,7 @@ func (p *pipe) watchNodes(ctx context.Context, c *events.Client) (last outage, h
 		} else if now.isRefusal {
 			refusedFor += time.Since(began)
 		}
-		if refusedFor >= refusalTimeout {
+		if mayGiveUp && refusedFor >= refusalTimeout {
 			return last, true
 		}
 	}
