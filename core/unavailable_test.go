@@ -140,7 +140,7 @@ func TestUnavailableCountsAsException(t *testing.T) {
 			}
 			time.Sleep(time.Second)
 			got := meter.TakeMessage()
-			if got.Errors != 2 || got.Refused != 0 || got.Raised["Unavailable"] != 2 || got.Error != "Unavailable: refused the call: no database" {
+			if got.Errors != 2 || got.Refused != 0 || got.Raised["Unavailable"] != 2 || got.Error != "Unavailable: refused the call as unavailable: no database" {
 				t.Errorf("%T: got the statistics %+v", object, got)
 			}
 			if !strings.Contains(log.String(), "the member is unavailable: no database") {

@@ -77,7 +77,7 @@ func evaluate(members []Member, evidence []counts, allRaise bool) {
 
 // unavailableError matches the text of a member's latest error.  It begins with the exception's class, which may
 // be a subclass of Unavailable, and Python puts the method before that.
-var unavailableError = regexp.MustCompile(`^(\S+: ){1,2}refused the call: `)
+var unavailableError = regexp.MustCompile(`^(\S+: ){1,2}refused the call as unavailable: `)
 
 // markUnavailable reports the members that keep refusing calls with Unavailable.  That needs no
 // comparison with their peers, because the member itself says that it is broken.

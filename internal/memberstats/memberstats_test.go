@@ -133,9 +133,9 @@ func TestAllBeginToRaise(t *testing.T) {
 // Unlike an ordinary exception, Unavailable says that the member is broken, even if all its peers are too.
 func TestAllAreUnavailable(t *testing.T) {
 	for _, text := range []string{
-		"Unavailable: refused the call: no database",
-		"order: Unavailable: refused the call: no database",
-		"order: NoDatabase: refused the call: no database", // a subclass
+		"Unavailable: refused the call as unavailable: no database",
+		"order: Unavailable: refused the call as unavailable: no database",
+		"order: NoDatabase: refused the call as unavailable: no database", // a subclass
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			g := newGroup()
@@ -158,12 +158,14 @@ func TestAllAreUnavailable(t *testing.T) {
 
 func TestOwnExceptionNamedUnavailableIsOrdinary(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newGroup()
-		for i := range uris {
-			g.call(i, 20, 0, errors.New("book: Unavailable: seat 12 is taken"))
-		}
-		if got := g.report(t); strings.Join(got, "") != "" {
-			t.Errorf("got %q", got)
+		for _, text := range []string{"book: Unavailable: seat 12 is taken", "dial: ValueError: refused the call: bad number"} {
+			g := newGroup()
+			for i := range uris {
+				g.call(i, 20, 0, errors.New(text))
+			}
+			if got := g.report(t); strings.Join(got, "") != "" {
+				t.Errorf("%s: got %q", text, got)
+			}
 		}
 	})
 }

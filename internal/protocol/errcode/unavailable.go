@@ -60,7 +60,7 @@ func (u *UnavailableError) Refusal(hasSession bool) *python.Exception {
 // Counted returns the exception that stands for the refusal in a member's statistics.  By its text,
 // the nodes tell it from an application's own class of that name.
 func (u *UnavailableError) Counted() *python.Exception {
-	return python.ExceptionClass("Unavailable").New("refused the call: %s", u.reason())
+	return python.ExceptionClass("Unavailable").New("refused the call as unavailable: %s", u.reason())
 }
 
 // AsUnavailable returns the UnavailableError that a method's error wraps.

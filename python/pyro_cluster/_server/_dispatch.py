@@ -55,7 +55,8 @@ from ._stats import EXCEPTION, NOT_EXECUTED, OK, SLOW, STATS, Totals
 log = logging.getLogger("pyro_cluster.serve")
 
 MAX_ONEWAY = 1000
-_REFUSED = "refused the call: "  # By this, the nodes tell a refusal from an application's own class named Unavailable.
+# By this text, the nodes tell a refusal from an application's own class named Unavailable.
+_REFUSED = "refused the call as unavailable: "
 _NEXT_ITEM = "get_next_stream_item"
 _LOG_INTERVAL = 10.0  # seconds between two tracebacks of one method and class of exception
 
