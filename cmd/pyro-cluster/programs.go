@@ -32,13 +32,13 @@ import (
 // neither a package nor a Program.
 
 func newACL(g *globals) *cobra.Command {
-	return newGroup("acl", "Manage the access control list (ACL)", rights.Long, rights.Commands(rights.Program{
+	return newGroup("acl", "Manage the access control list (ACL)", aclHelp, rights.Commands(rights.Program{
 		Connect: g.withClient, Print: g.print, Exactly: exactly, Usage: usageError, Refused: exitStatus(exitRefused), Offline: offline,
 	})...)
 }
 
 func newAgent(g *globals) *cobra.Command {
-	return newGroup("agent", "Run mobile agents: WebAssembly programs that move between machines", agents.Long, agents.Commands(agents.Program{
+	return newGroup("agent", "Run mobile agents: WebAssembly programs that move between machines", agentHelp, agents.Commands(agents.Program{
 		Names: g.client, Proxy: g.objectProxy, Ask: g.withClient, Print: g.print, Row: row, Value: jsonValue, Result: g.printResult, Text: printableText,
 		Usage: usageError, Bind: bindError, Exactly: exactly, Without: without, Service: asService,
 		Topics: func() (*events.Client, error) {
@@ -98,7 +98,7 @@ func newContract(g *globals) *cobra.Command {
 }
 
 func newEvents(g *globals) *cobra.Command {
-	cmd := newGroup("events", "Publish and subscribe to events; inspect jobs and dead letters", topics.Help, topics.Commands(topics.Program{
+	cmd := newGroup("events", "Publish and subscribe to events; inspect jobs and dead letters", eventsHelp, topics.Commands(topics.Program{
 		Connect: g.withEvents, Context: g.context, TypedTimeout: g.typedTimeout, Print: g.print, Row: row, IsJSON: g.isJSON,
 		Value: jsonValue, JSON: introspect.JSON, Text: printableText, Usage: usageError, Exactly: exactly, Choice: choice,
 		WithoutOutput:      func(cmd *cobra.Command) *cobra.Command { return without(cmd, "output") },
@@ -149,7 +149,7 @@ func newSupport(g *globals) *cobra.Command {
 }
 
 func newTLS(g *globals) *cobra.Command {
-	return offline(newGroup("tls", "Manage the CA and the certificates of a cluster", tls.Help, tls.Commands(tls.Program{
+	return offline(newGroup("tls", "Manage the CA and the certificates of a cluster", tlsHelp, tls.Commands(tls.Program{
 		Print: g.print, Row: row, Exactly: exactly, Usage: usageError, NotFound: failWith(exitNotFound), Choice: choice, Offline: offline,
 		NodeURI: cluster.DefaultNodeURI,
 	})...))

@@ -59,13 +59,6 @@ type Program struct {
 	Service func(cmd *cobra.Command) (flush func())
 }
 
-// Long is the help of "agent".
-const Long = `agent sends programs to other machines.  These programs, called agents, do their work there and then move on by themselves, taking their
-results with them.
-
-An agent is a WebAssembly module.  It cannot access anything on its host except the objects that its signer allows it to call.  If a host
-crashes, the agent resumes on another host from its last saved state.  See docs/agents.md.`
-
 // Commands returns the commands below "agent".
 func Commands(p Program) []*cobra.Command {
 	return []*cobra.Command{

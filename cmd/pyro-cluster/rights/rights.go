@@ -20,13 +20,6 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// Long describes the commands together.
-const Long = `acl manages the access control list (ACL), which determines who may look up, register and remove names, call methods, publish, subscribe,
-hold locks, and administer the cluster.
-
-The cluster stores the rules, and they apply on all nodes.  If there are no rules, everybody may do everything, except that only programs running
-on a node's own machine may administer the cluster.  See docs/rights.md for examples.`
-
 // Program holds the dependencies that the main program supplies.
 type Program struct {
 	Connect func(cmd *cobra.Command, f func(ctx context.Context, c *naming.Client) error) error

@@ -45,12 +45,6 @@ func Commands(p Program) []*cobra.Command {
 	return []*cobra.Command{p.Offline(p.init()), p.Offline(p.issue()), p.Offline(p.renew()), p.Offline(p.list())}
 }
 
-// Help describes the group of commands.
-const Help = `tls creates the certificates of a cluster.  DIR holds the CA that signs them.  Anyone who has the CA's key, ca.key, can issue a certificate
-for any identity.  So keep DIR on a machine that is not a server, and copy only what each machine needs: ca.pem, and its own certificate and key.
-
-Programs reload these files when they change, without a restart.  See docs/security.md for the flags and settings that take the files.`
-
 func (p Program) init() *cobra.Command {
 	name, days := "", 0
 	cmd := &cobra.Command{

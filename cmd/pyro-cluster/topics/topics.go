@@ -57,14 +57,6 @@ func Commands(p Program) []*cobra.Command {
 	return []*cobra.Command{p.create(), p.pub(), p.sub(), p.replay(), p.info(), p.requeue(), p.purge(), p.remove(), p.list()}
 }
 
-// Help is the help of "events".
-const Help = `events publishes events to topics, and prints the events that others publish.  Every node runs an event server, and an event published on one
-node reaches the subscribers on all nodes.
-
-By default, an event is delivered at most once, and only to clients that are subscribed at that moment.  "events create" makes a topic durable.
-A quorum of the nodes then has each event on disk before "pub" returns, and the event is delivered to each durable (named) subscription until it
-is acknowledged.  See docs/events.md.`
-
 func seeHelp(cmd *cobra.Command) string { return fmt.Sprintf(`see "%s --help"`, cmd.CommandPath()) }
 
 func (p Program) create() *cobra.Command {
