@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/auth"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
@@ -143,7 +144,7 @@ func TestPipeWithASlowCallIgnoresRefusalsOfNewConnections(t *testing.T) {
 	var isSecretRemoved atomic.Bool
 	validate := func(context.Context, any) (any, error) {
 		if isSecretRemoved.Load() {
-			return nil, core.ErrAccessDenied
+			return nil, &auth.Denied{Reason: "the secret was removed"}
 		}
 		return "hello", nil
 	}
