@@ -19,7 +19,6 @@ class Declines:
         self._group, self._call = group, call
         self.members: list[Member] = []
         self._paid = 0  # the number of tokens taken from the retry budget
-        self._refunded = 0
 
     def allow_another(self) -> bool:
         """Report whether the call may go to one more member, and pay for that."""
@@ -35,9 +34,13 @@ class Declines:
         return True
 
     def refund(self) -> None:
-        for _ in range(self._paid - self._refunded):
+        for _ in range(self._paid):
             self._group.retry_budget.give_back()
-        self._refunded = self._paid
+
+    def return_unused_token(self) -> None:
+        """Return the token for an attempt that has to wait. The call pays again when it tries again."""
+        self._group.retry_budget.give_back()
+        self._paid -= 1
 
     def failure(self) -> BaseException:
         """Return the exception for a call that no further member gets."""

@@ -134,6 +134,7 @@ class Member:
         self.is_drained = False  # an operator has drained it
         self.answered_at = -math.inf  # the time of its latest answer to a handshake, a ping or a request
         self.ejected = False  # it does not answer this client
+        self.is_full = False  # the error that has last ejected it says that it has no free connection
         self.is_only_busy = False  # it is ejected for a timeout or a full pool, and has not missed a probe since
         self.silent_since = math.inf  # the time since which probes have got no answer, not even a refusal
         self.evidence = Evidence.NONE  # what the latest failed probe shows, or else the error that has ejected it
@@ -341,7 +342,8 @@ class Member:
 
     def eject(self, error: BaseException) -> None:
         """Prefer other members until this one answers a call or a probe."""
-        may_be_busy = isinstance(error, TimeoutError) or is_pool_full(error)
+        self.is_full = is_pool_full(error)
+        may_be_busy = isinstance(error, TimeoutError) or self.is_full
         self.is_only_busy = may_be_busy and (self.is_only_busy or not self.ejected)
         if not self.ejected and not self._dialer.runtime.closed:
             self.ejected = True

@@ -169,7 +169,7 @@ class Retries:
             if self._declines.members:
                 if member := self._member_after_decline():
                     return member
-                self._declines.refund()  # The waiting calls would otherwise use up the budget.
+                self._declines.return_unused_token()  # The waiting calls would otherwise use up the budget.
                 await self._next_round()
                 continue
             if time.monotonic() >= call.deadline:
@@ -197,7 +197,7 @@ class Retries:
         call = self._call
         if call.key_hash is not None:
             raise self._declines.failure()
-        gone = [member for member in self._group.members if member.ejected and not member.is_only_busy]
+        gone = [member for member in self._group.members if member.ejected and not member.is_full]
         member = self._pick([*self._tried, *gone])
         has_met_full_pool = any(is_pool_full(call.errors[each.location]) for each in self._tried)
         has_candidate = member is not None or has_met_full_pool

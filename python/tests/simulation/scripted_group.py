@@ -113,6 +113,12 @@ class ScriptedGroup(World):
         """Freeze a member now."""
         self.interpreters[member].freeze(min(seconds, 10**6))
 
+    def limit_connections(self, member, limit):
+        """Make a member refuse further connections, like a stock server with a full thread pool."""
+        daemon = self.daemons[member]
+        daemon._max_connections = limit
+        daemon._close_idlest = lambda: False
+
     def crash(self, member, after=0.0):
         self.kill(member, self.now - self.start + after)
 

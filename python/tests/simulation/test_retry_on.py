@@ -122,10 +122,30 @@ def test_unavailable_moves_a_plain_call(group):
 @in_group(members=2)
 def test_a_declined_call_waits_for_a_member_that_has_no_free_connection(group, error):
     break_first(group, error)
-    group.seconds[1], group.daemons[1]._max_connections = 0.1, 10
+    group.seconds[1] = 0.1
+    group.limit_connections(1, 10)
     # More calls have to wait than the retry budget has tokens.
     results = group.load(group.proxy(retry_on=DatabaseDown).read, rate=500, seconds=0.6)
     assert {result for result, _ in results} == {1}
+
+
+@in_group()
+def test_the_budget_bounds_the_load_when_all_members_refuse_and_run_out_of_connections(group):
+    group.warm_up()
+    group.seconds, group.errors = [0.5] * 3, [UNAVAILABLE] * 3
+    for member in range(3):
+        group.limit_connections(member, 20)
+    results = group.load(group.proxy().plain, rate=40, seconds=30)
+    assert len(group.runs) < 1.7 * len(results)
+
+
+@in_group(members=2)
+def test_a_declined_call_skips_a_member_whose_calls_have_timed_out(group):
+    group.warm_up()
+    group.errors[0], group.seconds[1] = UNAVAILABLE, 1000
+    results = group.load(group.proxy(timeout=2).plain, rate=2, seconds=30)
+    refused = [error for error, _ in results if isinstance(error, pc.NotExecuted)]
+    assert len(refused) > len(results) / 4  # Each probe readmits the member, whose method alone hangs.
 
 
 def test_an_interceptor_sees_one_call(monkeypatch):
