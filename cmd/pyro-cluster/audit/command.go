@@ -31,8 +31,8 @@ func Command(p Program) *cobra.Command {
 		Long: `audit verifies the hash chain of the files that a node wrote with --audit-log, to detect missing or modified lines.
 List the oldest file first.
 
-The command cannot detect lines that are missing from the very end of the log. Keep its output, and compare it with the output
-of a later run.`,
+The command cannot detect lines that are missing from the beginning or the end of the log. Keep its output, and compare it
+with the output of a later run.`,
 		Example: "  pyro-cluster audit /var/lib/pyro-cluster/audit.jsonl.1 /var/lib/pyro-cluster/audit.jsonl",
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 {

@@ -29,7 +29,7 @@ If stock servers serve the object, end stops replicating it and leaves the lates
 whatever is registered under that name, if anything.  The command refuses if no member would keep the state, for example because none is running
 or the class has the instance mode "session".
 
-To end an object of stock servers in that case, pass --force.  The command then stops the object from taking calls, saves its state to a file, and
+To end an object of stock servers even if no member would keep its state, pass --force.  The command then stops the object from taking calls, saves its state to a file, and
 ends it.  In primary mode, the members that still respond get the saved state too.
 
 ` + fileHelp,
