@@ -34,7 +34,7 @@ A message that is valid JSON is sent as that value (5, true, null, [1,2], {"a":1
 
 When it reads standard input, the command survives an outage of all nodes.  While no node is reachable, it prints a warning and stops reading, and the lines stay in order.  If it cannot tell whether a line has arrived, it does not resend the line: it reports the line, continues, and exits with an error at the end of the input.  Lines can be lost in this way while the nodes of a durable topic have no quorum, except with --key or --delay.
 
-The command stops if the nodes reject a line, for example because the ACL denies the topic.  It also stops if all nodes reject the secret or the certificate.  If only some nodes reject them and the others are down, it first waits for one of the others to return: for 30 s, or as in any outage if you give --key, --delay or --timeout.  If you give --timeout on the command line, the command stops when publishing a single line takes that long.  The timeout does not apply to the input as a whole.
+The command stops if the nodes reject a line, for example because the ACL denies the topic.  It also stops if all nodes reject the secret or the certificate.  If only some nodes reject them and the others are down, it waits up to 30 s for one of the others to return.  That limit does not apply with --key, --delay or --timeout.  If you give --timeout on the command line, the command stops when publishing a single line takes that long.  The timeout does not apply to the input as a whole.
 
 With --id, a durable topic stores the event only once, however often you repeat the command.  --delay postpones delivery to the consumer groups of a durable topic.`,
 		Example: `  pyro-cluster events pub news "hello, world"
