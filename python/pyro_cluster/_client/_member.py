@@ -134,7 +134,7 @@ class Member:
         self.is_drained = False  # an operator has drained it
         self.answered_at = -math.inf  # the time of its latest answer to a handshake, a ping or a request
         self.ejected = False  # it does not answer this client
-        self.is_full = False  # the error that has last ejected it says that it has no free connection
+        self.is_full = False  # its latest ejection was for lack of a free connection
         self.is_only_busy = False  # it is ejected for a timeout or a full pool, and has not missed a probe since
         self.silent_since = math.inf  # the time since which probes have got no answer, not even a refusal
         self.evidence = Evidence.NONE  # what the latest failed probe shows, or else the error that has ejected it
