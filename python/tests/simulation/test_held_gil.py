@@ -21,6 +21,13 @@ class Group(World):
     held_members = 3
 
 
+@pytest.fixture
+def world(monkeypatch):
+    group = Group(monkeypatch, 1, members=3)
+    yield group
+    group.scheduler.close()
+
+
 def play(world, **options):
     """Make two calls that hold the GIL, each after some quick ones, and return the first."""
     calls = []
@@ -34,8 +41,8 @@ def warnings(caplog):
     return [message for message in caplog.messages if "GIL" in message]
 
 
-def test_a_call_that_goes_to_a_third_member_causes_one_warning(monkeypatch, caplog):
-    call = play(Group(monkeypatch, 1, members=3))
+def test_a_call_that_goes_to_a_third_member_causes_one_warning(world, caplog):
+    call = play(world)
     assert call.is_answered
     assert len(call.runs) == 3
     (warning,) = warnings(caplog)
@@ -43,20 +50,19 @@ def test_a_call_that_goes_to_a_third_member_causes_one_warning(monkeypatch, capl
     assert warning.endswith("docs/serve-a-model.md#methods-that-hold-the-gil")
 
 
-def test_one_silent_member_causes_no_warning(monkeypatch, caplog):
-    world = Group(monkeypatch, 1, members=3)
+def test_one_silent_member_causes_no_warning(world, caplog):
     world.held_members = 1
     assert len(play(world).runs) == 2
     assert not warnings(caplog)
 
 
 @pytest.mark.parametrize("max_crashes", [2, 3])
-def test_max_crashes_turns_the_warning_off(monkeypatch, caplog, max_crashes):
-    assert len(play(Group(monkeypatch, 1, members=3), max_crashes=max_crashes).runs) == max_crashes
+def test_max_crashes_turns_the_warning_off(world, caplog, max_crashes):
+    assert len(play(world, max_crashes=max_crashes).runs) == max_crashes
     assert not warnings(caplog)
 
 
-def test_silent_nodes_cause_no_warning(monkeypatch, caplog):
-    monkeypatch.setattr(Group, "node", "127.0.0.1:1,127.0.0.1:2,127.0.0.1:3")
-    assert len(play(Group(monkeypatch, 1, members=3)).runs) == 3
+def test_silent_nodes_cause_no_warning(world, caplog):
+    world.node = "127.0.0.1:1,127.0.0.1:2,127.0.0.1:3"
+    assert len(play(world).runs) == 3
     assert not warnings(caplog)
