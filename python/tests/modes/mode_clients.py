@@ -71,6 +71,12 @@ class Stock(_BlockingClient):
             patch.setattr(Pyro5.socketutil, "get_ssl_context", lambda **_: tls)
             self._proxy._pyroBind()
 
+    def stream(self, method, *args, **kwargs):
+        # An iterator that has raised stays open. Its finalizer would connect to the server from an arbitrary thread,
+        # which may be the one that has to accept that connection.
+        with contextlib.closing(self.call(method, *args, **kwargs)) as items:
+            yield from items
+
     def batch(self, *methods):
         batch = Pyro5.api.BatchProxy(self._proxy)
         for method in methods:
