@@ -146,7 +146,7 @@ PYTHON_TESTS = $(WITHOUT_DEV_PACKAGES) --ignore python/tests/replicate
 test-pythons: test-python-oldest test-python-newest test-python-states ## the Python package on the oldest Python and dependencies, and on the newest (NEWEST_PYTHON=3.15)
 test-python-oldest test-python-newest: test-python-%: build
 	@scripts/python.sh $*
-	scripts/in-memory.sh .cache/python-$*/bin/python -m pytest -q -m '$(PLAIN)' $(PYTHON_TESTS)
+	scripts/in-memory.sh .cache/python-$*/bin/python -m pytest -q -n 3 --dist worksteal -m '$(PLAIN)' $(PYTHON_TESTS)
 test-python-states:
 	@scripts/python.sh oldest
 	@scripts/python.sh newest
