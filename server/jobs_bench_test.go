@@ -27,7 +27,7 @@ const (
 	benchCallers = 64
 )
 
-// BenchmarkWaitingJobs gives the figures of docs/performance.md.  Run it with -benchtime 1x.
+// BenchmarkWaitingJobs is described in docs/development.md.  Run it with -benchtime 1x.
 func BenchmarkWaitingJobs(b *testing.B) {
 	c := servertest.Start(b, benchNodes, func(_ int, cfg *server.Config) { cfg.Profile = cluster.ProfileWAN })
 	client, err := events.NewClient(c.Addrs(), events.ClientOptions{})
