@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// These are the parts of gRPC's service config.  docs/performance.md shows them, and gives the reasons.
+// These are the parts of gRPC's service config.  loadtest/bench/README.md shows them, and gives the reasons.
 const (
 	roundRobin   = `{"round_robin": {}}`
 	leastRequest = `{"least_request_experimental": {"choiceCount": 10}}`
