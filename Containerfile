@@ -2,7 +2,7 @@
 #
 #   podman build -t localhost/pyro-cluster:devel .
 ARG GO_VERSION=1.26
-ARG VERSION=0.10.0.dev0
+ARG VERSION=0.11.0.dev0
 
 FROM --platform=$BUILDPLATFORM docker.io/library/golang:${GO_VERSION} AS build
 ARG TARGETARCH
