@@ -104,11 +104,6 @@ type Options struct {
 	TLSOptional bool
 	Insecure    bool
 
-	// PollTime has no effect.
-	//
-	// Deprecated: nodes do not busy-poll their connections to each other.
-	PollTime time.Duration
-
 	// ReplaceDead is how long a voter must have been dead before the leader removes it, which it
 	// does only when a live node has taken its place.  Zero or less keeps dead nodes.
 	ReplaceDead time.Duration

@@ -27,7 +27,7 @@ lost. "loadtest capacity" finds the highest rate that meets a service level obje
 
 With --spawn, loadtest starts its own cluster and object servers, so you do not need a deployment.
 See docs/loadtest.md.`,
-		newLoadtestRun(g), newLoadtestCapacity(g), newLoadtestServe(g), newLoadtestCompare(g), newLoadtestMerge(), newLoadtestRawTCP(), newLoadtestCounter(g), newLoadtestPeer())
+		newLoadtestRun(g), newLoadtestCapacity(g), newLoadtestServe(g), newLoadtestCompare(g), newLoadtestMerge(), newLoadtestRawTCP(), newLoadtestCounter(g))
 }
 
 // runFlags are the flags of a run.

@@ -70,8 +70,4 @@ type Options struct {
 	IdleTimeout time.Duration
 	// OnIdle is called when IdleTimeout has unregistered the object.
 	OnIdle func(id string)
-	// HideFields has no effect: fields are hidden by default.
-	//
-	// Deprecated: Leave it out.  Only the fields in Readable and Writable are exposed.
-	HideFields bool
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/acl"
 	"github.com/pyro-cluster/pyro-cluster/gateway"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/authz"
 )
 
 var errUsage = errors.New("wrong usage")
@@ -70,7 +71,7 @@ func TestAuthorize(t *testing.T) {
     may: admin
 `, 1
 	}, acl.GuardOptions{})
-	authorize := Authorize(guard)
+	authorize := authz.Authorize(guard)
 	for _, tt := range []struct {
 		who, object, method string
 		may                 bool

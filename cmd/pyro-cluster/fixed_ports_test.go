@@ -3,7 +3,6 @@ package main
 import (
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/spf13/cobra"
@@ -46,14 +45,4 @@ func TestPortsOfFirstRelease(t *testing.T) {
 		t.Fatal(err)
 	}
 	expect("without the mark", following)
-}
-
-func TestLoadtestPeerIsHidden(t *testing.T) {
-	t.Parallel()
-	if help := must(t, "loadtest", "--help"); strings.Contains(help, "\n  peer ") {
-		t.Errorf("the help lists peer:\n%s", help)
-	}
-	if r := cli(t, "loadtest", "peer", "server", "-work", "none"); r.code != exitUsage || !strings.Contains(r.stderr, "loadtest peer: ") {
-		t.Errorf("got %+v, want a usage error of the peer", r)
-	}
 }

@@ -1,44 +1,16 @@
 package main
 
-// This file keeps the parts of release e8fa523's command line that existing programs still need.
-
 import (
 	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-
-	"github.com/spf13/cobra"
-
-	"github.com/pyro-cluster/pyro-cluster/loadtest/peer"
 )
 
-// newLoadtestPeer returns a hidden command.  It leaves the flags to package peer, because benchmark
-// drivers write them with one dash.
-func newLoadtestPeer() *cobra.Command {
-	return &cobra.Command{
-		Use:   "peer server|client -work W [flags]",
-		Short: "Join a benchmark of several RPC systems",
-		Long:  `peer is the server or the client that a benchmark driver starts.  New drivers use "bench peer pyro-cluster" of loadtest/bench.`,
-		Example: `  pyro-cluster loadtest peer server -work W2
-  pyro-cluster loadtest peer client -work W2 -addr 127.0.0.1:40000 -duration 3s -warmup 800ms`,
-		Hidden:             true,
-		DisableFlagParsing: true,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			err := peer.Main(cmd.Context(), peer.Pyro(), args, cmd.OutOrStdout())
-			if errors.Is(err, peer.ErrUsage) {
-				return usageError(err, "")
-			}
-			return err
-		},
-	}
-}
-
-// fixedPortsFile marks a data directory that release e8fa523 created.  In that release the UDP, raft
-// and HTTP ports were 9091 to 9093 regardless of --port, and peers, probes and scrapers rely on
-// them.  The mark is a separate file, because release 541cb90b treats a node.json with an unknown
-// key as damaged.
+// Stored data: fixedPortsFile marks a data directory that release 0.1 created.  In that release the UDP,
+// raft and HTTP ports were 9091 to 9093 regardless of --port, and the directory has stored that raft
+// address.  The mark is a separate file, which directories have had since release 0.2.
 const fixedPortsFile = "fixed-ports"
 
 const fixedPortsText = `While this file exists, the node's UDP, raft and HTTP ports are 9091, 9092 and 9093 unless they are
@@ -54,7 +26,7 @@ func hasFixedPorts(dir string) bool {
 	return err == nil || lastRunByFirstRelease(dir)
 }
 
-// lastRunByFirstRelease recognizes the node.json of release e8fa523: every later version records
+// lastRunByFirstRelease recognizes the node.json of release 0.1: every later version records
 // its starts there.  A file that cannot be read is reported when the node starts.
 func lastRunByFirstRelease(dir string) bool {
 	var identity struct {

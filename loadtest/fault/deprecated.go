@@ -1,4 +1,0 @@
-package fault
-
-// Deprecated: Use [IsWord].
-func ValidTarget(target string) bool { return IsWord(target) }
