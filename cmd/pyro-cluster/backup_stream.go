@@ -12,7 +12,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/backups"
-	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/escape"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/escape"
 	"github.com/pyro-cluster/pyro-cluster/internal/text/backupname"
 )
 

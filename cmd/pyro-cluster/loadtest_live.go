@@ -12,8 +12,8 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 	"golang.org/x/term"
 
-	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/escape"
-	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/outlet"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/escape"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/outlet"
 	"github.com/pyro-cluster/pyro-cluster/loadtest"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/fault"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/report"

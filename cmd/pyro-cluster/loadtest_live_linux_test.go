@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/escape"
-	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/outlet"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/escape"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/outlet"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 	"github.com/pyro-cluster/pyro-cluster/loadtest"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/fault"

@@ -14,8 +14,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/escape"
-	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/outlet"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/escape"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/outlet"
 	"github.com/pyro-cluster/pyro-cluster/internal/sys/proctree"
 	"github.com/pyro-cluster/pyro-cluster/internal/wait/backoff"
 	"github.com/pyro-cluster/pyro-cluster/naming"

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/outlet"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/outlet"
 )
 
 // disk is where a log goes, unless it is full.

@@ -5,8 +5,8 @@ import (
 	"io"
 	"log/slog"
 
-	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/outlet"
 	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/outlet"
 )
 
 // newLogger returns a logger that writes to w and to all copies.

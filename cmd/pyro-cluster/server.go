@@ -11,10 +11,10 @@ import (
 	"sync"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster"
-	gatewaycmd "github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/gateway"
-	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/settings"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	gatewaycmd "github.com/pyro-cluster/pyro-cluster/internal/cli/gateway"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/sdnotify"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/settings"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/memory"
 	"github.com/pyro-cluster/pyro-cluster/internal/sys/listener"
 	"github.com/pyro-cluster/pyro-cluster/internal/sys/openfiles"

@@ -17,9 +17,9 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/acl"
 	"github.com/pyro-cluster/pyro-cluster/cluster"
-	supportcmd "github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/support"
-	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/topics"
 	"github.com/pyro-cluster/pyro-cluster/core/certs"
+	supportcmd "github.com/pyro-cluster/pyro-cluster/internal/cli/support"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/topics"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/support"
 	"github.com/pyro-cluster/pyro-cluster/internal/text/textfile"
 	"github.com/pyro-cluster/pyro-cluster/replica/conductor"

@@ -18,7 +18,7 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/settings"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/settings"
 	"github.com/pyro-cluster/pyro-cluster/internal/sys/serveenv"
 	"github.com/pyro-cluster/pyro-cluster/internal/text/textfile"
 	"github.com/pyro-cluster/pyro-cluster/internal/text/yamlfile"

@@ -12,9 +12,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/replicate"
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/replicate"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/sidecar"
 	"github.com/pyro-cluster/pyro-cluster/internal/sys/serveenv"
 	"github.com/pyro-cluster/pyro-cluster/naming"

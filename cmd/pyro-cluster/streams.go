@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/outlet"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/outlet"
 )
 
 // asService lets a long-running command survive the loss of its terminal, and of the readers of its

@@ -11,7 +11,7 @@ import (
 
 	"cmp"
 
-	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/manual"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/manual"
 )
 
 // section is a titled group of flags or commands in the help.

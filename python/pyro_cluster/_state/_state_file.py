@@ -17,7 +17,7 @@ from typing import BinaryIO
 from ._storing._codec import PLAIN_FORMATS
 from ._storing._table_store import HEADER, has_intact_frames
 
-_PARTS = b")\x02z\x12pyro-cluster parts"  # partsHead in cmd/pyro-cluster/replicate/parts.go, without the list's code
+_PARTS = b")\x02z\x12pyro-cluster parts"  # partsHead in internal/cli/replicate/parts.go, without the list's code
 _BYTES, _LIST = b"s", b"["
 _REFERENCED = 0x80  # Python sets this bit in the code of a value that it might refer to again.
 _HEAD_BYTES = 5  # a code and a length
