@@ -10,9 +10,9 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/report"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/tier"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/traffic"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/traffic"
 )
 
 func TestCapacityLimitedByCallers(t *testing.T) {

@@ -1,8 +1,8 @@
 package loadtest
 
 import (
-	"github.com/pyro-cluster/pyro-cluster/loadtest/fault"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/fault"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/report"
 )
 
 // checkWorksOfSLO refuses a condition on a workload that the run does not have.  It accepts every

@@ -13,9 +13,9 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/fault"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/traffic"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/fault"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/report"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/traffic"
 )
 
 const lastMark = "uncordon, second part"

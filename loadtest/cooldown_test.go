@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/ledger"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/ledger"
 )
 
 func TestRest(t *testing.T) {

@@ -12,10 +12,10 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/fault"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 	"github.com/pyro-cluster/pyro-cluster/internal/sys/proctree"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/tier"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/fault"
 )
 
 // userProgram serves or works under the name of its first argument, and has a child that leaves its

@@ -13,9 +13,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/ledger"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/servant"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/ledger"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/report"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/servant"
 )
 
 // markTimeout limits how long a new member that hangs can delay a fault.

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/loadtest/fault"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/traffic"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/fault"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/traffic"
 )
 
 // phases names the phases of a run.  A name combines the step of the load, the mark set through the

@@ -9,8 +9,8 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/ledger"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/counter"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/ledger"
 )
 
 const (

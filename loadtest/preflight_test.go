@@ -9,8 +9,8 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/ledger"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/pyclient"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/ledger"
 )
 
 func TestPreflight(t *testing.T) {

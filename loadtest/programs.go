@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/pyro-cluster/pyro-cluster/loadtest/fault"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/fault"
 )
 
 // program is a program of the user that --spawn starts.

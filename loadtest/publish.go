@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/pyro-cluster/pyro-cluster/events"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/ledger"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/topic"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/ledger"
 )
 
 // defaultEventBytes is the size of an event if the workload names none.

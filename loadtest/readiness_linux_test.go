@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/fault"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/tier"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/fault"
 )
 
 // hangingRestart is a testbed with two copies of a program.  The first was killed, and hangs at its restart.

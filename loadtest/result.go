@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/report"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/counter"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/traffic"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/traffic"
 )
 
 // report makes the report of what was measured; evaluate completes it.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/HdrHistogram/hdrhistogram-go"
 
-	"github.com/pyro-cluster/pyro-cluster/loadtest/traffic"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/traffic"
 )
 
 func TestWarmupShorterThanCall(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/pyro-cluster/pyro-cluster/loadtest/fault"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/fault"
 )
 
 // checkRollouts refuses rollouts and rollbacks that have no valid target, and a --next that would

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pyro-cluster/pyro-cluster/loadtest/fault"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/fault"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/report"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/script"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
 )
 
 // versionCoverage finds the tasks that never returned normally while a deployed version served alone.

@@ -17,9 +17,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/fault"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/report"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/tier"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/fault"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
 )
 
 func TestRolloutsAreRefused(t *testing.T) {

@@ -9,9 +9,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/loadtest/fault"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/traffic"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/fault"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/report"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/traffic"
 )
 
 // errLoadEnded is why no more fault begins.

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/fault"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/fault"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 

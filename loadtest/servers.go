@@ -10,8 +10,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/servant"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/counter"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/servant"
 )
 
 // The Python servers, which import each other under these names.

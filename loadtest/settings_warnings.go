@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pyro-cluster/pyro-cluster/loadtest/fault"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/fault"
 )
 
 // warn reports settings that are valid, but look like a mistake.

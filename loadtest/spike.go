@@ -7,10 +7,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/ledger"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/report"
 	"github.com/pyro-cluster/pyro-cluster/internal/wait/deadline"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/ledger"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/traffic"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/traffic"
 )
 
 // spikeSchedule gives each spike its phases, and an entry among the faults of the report.  The rate itself

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/report"
 	"github.com/pyro-cluster/pyro-cluster/internal/text/parse"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/traffic"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/traffic"
 )
 
 // spike is a time in which the load has a higher rate, which the service need not sustain.

@@ -12,9 +12,9 @@ import (
 
 	"github.com/HdrHistogram/hdrhistogram-go"
 
-	"github.com/pyro-cluster/pyro-cluster/loadtest/ledger"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/traffic"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/ledger"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/report"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/traffic"
 )
 
 // shedSpike is a run whose service sheds a spike of 100 calls a second, from 10 s to 14 s.

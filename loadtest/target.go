@@ -12,8 +12,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/link"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/breakdown"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/link"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 

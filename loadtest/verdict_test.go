@@ -3,7 +3,7 @@ package loadtest
 import (
 	"strings"
 
-	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/report"
 )
 
 // ofBusyMachine reports whether a busy machine can rightly have the problem.

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pyro-cluster/pyro-cluster/loadtest/fault"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/fault"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/report"
 )
 
 // addWarnings adds to an evaluated report the reasons why the run proves less than it seems to.

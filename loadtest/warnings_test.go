@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/report"
 )
 
 func TestKillsThatHitNoTask(t *testing.T) {

@@ -17,6 +17,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/ledger"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/servant"
 	"github.com/pyro-cluster/pyro-cluster/internal/sys/sockerr"
 	"github.com/pyro-cluster/pyro-cluster/internal/text/jsonext"
 	"github.com/pyro-cluster/pyro-cluster/internal/text/parse"
@@ -26,9 +28,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/pyclient"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/script"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/topic"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/ledger"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/servant"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/traffic"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/traffic"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 

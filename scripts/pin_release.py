@@ -16,7 +16,7 @@ ROOT = Path(__file__).resolve().parents[1]
 RELEASES = ROOT / "releases.txt"
 CHANGELOG = ROOT / "CHANGELOG.md"
 CITED_PAGES = ROOT / "internal/repocheck/testdata/cited_pages.txt"
-REPORTS = ROOT / "loadtest/report/testdata/releases"
+REPORTS = ROOT / "internal/loadtest/report/testdata/releases"
 # TestOneVersion in internal/repocheck checks that these agree.
 FILES_WITH_VERSION = ["internal/versions/product.go", "python/pyro_cluster/__init__.py", "Containerfile"]
 # The reports of all releases are compared with each other, so they need the same load.

@@ -14,7 +14,7 @@ NAMESPACE := unshare --map-root-user --mount
 RACE = GOGC=400 CGO_ENABLED=1 GORACE='atexit_sleep_ms=0 suppressions="$(CURDIR)/scripts/race-suppressions.txt"'
 RACEFLAGS = $(TESTFLAGS) -race -gcflags=all=-dwarf=false -timeout 20m
 # The race detector makes these ten times slower, and they have no goroutines.
-UNRACED = ./internal/repocheck ./loadtest/report
+UNRACED = ./internal/repocheck ./internal/loadtest/report
 # The suites that kill and pause processes for minutes.
 FAULTS = ./internal/e2e/chaos ./internal/e2e/agents
 # The tools that build releases, measure and deploy have modules of their own, with large dependencies.
@@ -85,7 +85,7 @@ test-long: cc venv long-large long-python ## the tests that "make test" shortens
 	GOGC=400 scripts/test-long.sh Samples $(TESTFLAGS) # "make test-race" has a tenth of them under the race detector
 	$(GO) test $(TESTFLAGS) -run TestIdleConnections ./core # whose memory bound does not apply under the race detector
 long-large: venv
-	scripts/in-memory.sh env $(GO) test $(TESTFLAGS) -run '$(LARGE_TESTS)' ./cluster ./fsm ./loadtest ./loadtest/report
+	scripts/in-memory.sh env $(GO) test $(TESTFLAGS) -run '$(LARGE_TESTS)' ./cluster ./fsm ./loadtest ./internal/loadtest/report
 long-unraced: venv
 	GOGC=400 scripts/in-memory.sh scripts/test-long.sh Long $(TESTFLAGS) -timeout 20m -skip '$(LARGE_TESTS)'
 long-python: build venv
@@ -274,7 +274,7 @@ test-machines: venv ## what happens between machines with addresses and hosts fi
 
 .PHONY: test-localhost6
 test-localhost6: venv ## Python and Go programs together, where localhost is ::1 first, Linux
-	scripts/in-memory.sh scripts/localhost6.sh go test -count=1 ./internal/e2e/interop ./loadtest/servant
+	scripts/in-memory.sh scripts/localhost6.sh go test -count=1 ./internal/e2e/interop ./internal/loadtest/servant
 
 .PHONY: test-deb
 test-deb: ## packages that are installed, crashed, upgraded and removed on a second Debian with systemd, as root on Debian

@@ -14,9 +14,9 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/report"
 	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
 	"github.com/pyro-cluster/pyro-cluster/loadtest"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
 )
 
 func newLoadtest(g *globals) *cobra.Command {

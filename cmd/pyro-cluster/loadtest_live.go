@@ -14,9 +14,9 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/escape"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/outlet"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/fault"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/report"
 	"github.com/pyro-cluster/pyro-cluster/loadtest"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/fault"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
 )
 
 const (

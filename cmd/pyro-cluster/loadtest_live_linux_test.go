@@ -10,9 +10,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/escape"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/outlet"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/fault"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/report"
 	"github.com/pyro-cluster/pyro-cluster/loadtest"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/fault"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
 )
 
 // The program wraps its standard error, and the live view has to find the terminal behind it.

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/report"
 	"github.com/pyro-cluster/pyro-cluster/loadtest"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
 )
 
 // TestLiveFailure: one failed call is shown as such, however long the interval, and stays in sight.

@@ -13,8 +13,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/certs"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/servant"
 	"github.com/pyro-cluster/pyro-cluster/loadtest"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/servant"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 	"github.com/pyro-cluster/pyro-cluster/replica"
 )

@@ -61,7 +61,7 @@ func check(m *manifests) problems {
 	for _, d := range m.deployments {
 		w := workload{"Deployment", d.Name, d.Spec.Selector, &d.Spec.Template}
 		checkProbes(p, w)
-		checkGrace(p, w, "../../loadtest/servant/servant.go", "goodbyeTimeout")
+		checkGrace(p, w, "../../internal/loadtest/servant/servant.go", "goodbyeTimeout")
 		checkServers(p, m, d)
 	}
 	return *p

@@ -35,7 +35,7 @@ var layerRules = []layerRule{
 	{"the libraries need no part of a node or of the command line", "acl/... agents/... cluster/... core/... events/... failover/... fsm/... gateway/... metrics naming/... replica/... tracing/...", "internal/node/...", ""},
 	{"only the command line uses its parts", "acl/... agents/... cluster/... console/... core/... events/... failover/... gateway/... internal/client/... internal/node/... metrics/... naming/... replica/... server tracing/...", "internal/cli/...", ""},
 	{"the guest library is compiled into every agent", "agents/agent", "...", ""},
-	{"the ledger judges the product, and shares no code with it", "loadtest/ledger", "...", ""},
+	{"the ledger judges the product, and shares no code with it", "internal/loadtest/ledger", "...", ""},
 	{"nothing imports the command line", "...", "cmd/...", ""},
 	{"the product does not depend on its examples", "...", "examples/...", ""},
 	{"only tests and tools use the test suites and the release tools", "acl/... agents/... cluster/... cmd/... console/... core/... events/... failover/... gateway/... loadtest/... metrics/... naming/... replica/... server/... tracing/...", "internal/e2e/... internal/release/...", ""},

@@ -36,7 +36,7 @@ func TestReleasesArePinned(t *testing.T) {
 			"internal/e2e/api/testdata/%s.txt",
 			"internal/e2e/releases/testdata/%s.json",
 			"internal/e2e/releases/testdata/%s.tar.gz",
-			"loadtest/report/testdata/releases/%s.json",
+			"internal/loadtest/report/testdata/releases/%s.json",
 		} {
 			if _, err := os.Stat(filepath.Join(root, fmt.Sprintf(record, release.Commit))); err != nil {
 				t.Errorf("release %s: %v", release.Version, err)

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/loadtest/peer"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/bench/internal/peer"
 )
 
 // TestCompare runs each system and work once, in processes.

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/peer"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/bench/internal/peer"
 )
 
 // cell is one run of a work by a system.

@@ -9,8 +9,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/pyro-cluster/pyro-cluster/loadtest/bench/benchpb"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/peer"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/bench/internal/benchpb"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/bench/internal/peer"
 )
 
 // grpcGo is grpc-go without TLS, and otherwise with default options.

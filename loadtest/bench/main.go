@@ -7,7 +7,7 @@
 //
 //	go run ./loadtest/bench [-rounds 3] [-duration 1s] [-warmup 300ms] [-work W1,W2] [-peers pyro-default,grpc-go] [-json FILE]
 //
-// Package [github.com/pyro-cluster/pyro-cluster/loadtest/peer] says what the works are and how they
+// Package [github.com/pyro-cluster/pyro-cluster/loadtest/bench/internal/peer] says what the works are and how they
 // are measured.  The processes are this program again, as "bench peer NAME server|client".
 // Other drivers can start them, too: pyro-cluster.json describes those of this project.
 package main
@@ -26,7 +26,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/loadtest/peer"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/bench/internal/peer"
 )
 
 func main() {

@@ -5,7 +5,7 @@ import (
 	"net"
 	"net/rpc"
 
-	"github.com/pyro-cluster/pyro-cluster/loadtest/peer"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/bench/internal/peer"
 )
 
 // netRPC is the standard library's net/rpc with its own codec, gob.

@@ -9,7 +9,7 @@ import (
 	"net"
 	"slices"
 
-	"github.com/pyro-cluster/pyro-cluster/loadtest/peer"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/bench/internal/peer"
 )
 
 // rawTCP is a ping-pong on a bare connection: the upper bound for any RPC with one request at a time

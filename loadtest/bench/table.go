@@ -8,7 +8,7 @@ import (
 	"text/tabwriter"
 
 	"github.com/pyro-cluster/pyro-cluster/loadtest/bench/internal/measure"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/peer"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/bench/internal/peer"
 )
 
 var titles = map[string]string{

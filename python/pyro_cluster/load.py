@@ -36,7 +36,7 @@ __all__ = ["around", "task"]
 _TaskFunction = TypeVar("_TaskFunction", bound=Callable[[random.Random], object] | Callable[[], object])
 _CheckFunction = TypeVar("_CheckFunction", bound=Callable[[], Generator[None, Any, None]])
 
-_MAX_WEIGHT = 1_000_000  # as in loadtest/traffic
+_MAX_WEIGHT = 1_000_000  # as in loadtest/internal/traffic
 
 
 @dataclass(frozen=True)

@@ -17,8 +17,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e/machines"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e/workload"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/link"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/link"
 )
 
 var (

@@ -14,8 +14,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e/workload"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/link"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/link"
 )
 
 // replicaTestbed is a cluster and the replicas of an object.

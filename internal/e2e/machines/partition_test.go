@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/report"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
 )
 
 const partitionRecipe = "../../../examples/guides/partition.sh"

@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 	_ "google.golang.org/grpc/xds" // No smaller public package registers outlier detection.
 
-	"github.com/pyro-cluster/pyro-cluster/loadtest/bench/benchpb"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/bench/internal/benchpb"
 )
 
 // keepaliveTime is the shortest interval of pings that grpc-go accepts.

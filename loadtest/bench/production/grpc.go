@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/resolver/manual"
 
 	"github.com/pyro-cluster/pyro-cluster/core/certs"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/bench/benchpb"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/bench/internal/benchpb"
 )
 
 type grpcAdder struct {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/report"
 )
 
 func at(port int) python.URI { return python.URI{Host: "h", Port: port} }

@@ -10,7 +10,7 @@ import (
 	"sync"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/ledger"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/ledger"
 )
 
 // ErrStale is the error for a stale read: a total that lacks a call which was acknowledged, or seen

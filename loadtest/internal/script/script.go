@@ -16,9 +16,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/report"
 	"github.com/pyro-cluster/pyro-cluster/internal/wait/deadline"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/pyproc"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
 )
 
 // Options configure a [Script].

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/report"
 )
 
 // saturated is the utilization from which the generator's CPUs or callers count as the bottleneck.

@@ -10,7 +10,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/report"
 )
 
 // maxTrials ends a search on a target whose capacity keeps changing.

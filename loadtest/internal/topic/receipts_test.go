@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/loadtest/ledger"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/ledger"
 )
 
 // TestVerdict delivers the acknowledged events 0 and 1 in several ways.  Event 0 is of the warm-up.

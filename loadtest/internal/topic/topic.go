@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/events"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/ledger"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/traffic"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/ledger"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/report"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/traffic"
 )
 
 // The bounds of an event's size.

@@ -7,7 +7,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/pyro-cluster/pyro-cluster/loadtest/ledger"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/ledger"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

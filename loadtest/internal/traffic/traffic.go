@@ -16,7 +16,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/pyro-cluster/pyro-cluster/loadtest/ledger"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/ledger"
 )
 
 // Result is the outcome of one call.

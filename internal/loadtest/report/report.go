@@ -10,7 +10,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/loadtest/ledger"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/ledger"
 )
 
 // Schema is the version of the JSON.  Fields may be added without a change of it.

@@ -23,10 +23,10 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/ledger"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/tier"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/ledger"
 )
 
 // kinds are the two servants, as functions that start one with or without a ledger.

@@ -16,8 +16,8 @@ import (
 
 	"github.com/HdrHistogram/hdrhistogram-go"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/ledger"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/tier"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/ledger"
 )
 
 // begin begins phases at times since the start of recording.

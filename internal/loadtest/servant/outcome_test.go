@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/ledger"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/ledger"
 )
 
 // A servant does not answer, and another one says what became of the call: it has run, or never

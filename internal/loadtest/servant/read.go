@@ -8,7 +8,7 @@ import (
 	"iter"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/ledger"
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/ledger"
 )
 
 // ReadLedger yields the ids in a remote servant's ledger up to its current end, as [ledger.Read]
