@@ -9,9 +9,9 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/monitor"
+	metricsnode "github.com/pyro-cluster/pyro-cluster/internal/node/nodemetrics"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/webui"
 	"github.com/pyro-cluster/pyro-cluster/metrics"
-	metricsnode "github.com/pyro-cluster/pyro-cluster/metrics/node"
 )
 
 // nodeMetrics holds the metrics of one node.  Each node has its own registry, so the nodes of one

@@ -19,6 +19,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/node/audit"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/authn"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/authz"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/conductor"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/monitor"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/nodetrace"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/webauth"
@@ -27,7 +28,6 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/sys/host"
 	"github.com/pyro-cluster/pyro-cluster/internal/sys/listener"
 	"github.com/pyro-cluster/pyro-cluster/naming/nameserver"
-	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
 )
 
 // Node is one node of a cluster, with everything that it serves.  Its methods are safe for concurrent

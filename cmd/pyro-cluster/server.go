@@ -15,10 +15,10 @@ import (
 	gatewaycmd "github.com/pyro-cluster/pyro-cluster/internal/cli/gateway"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/sdnotify"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/settings"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/conductor"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/memory"
 	"github.com/pyro-cluster/pyro-cluster/internal/sys/listener"
 	"github.com/pyro-cluster/pyro-cluster/internal/sys/openfiles"
-	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
 	"github.com/pyro-cluster/pyro-cluster/server"
 )
 

@@ -20,9 +20,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/certs"
 	supportcmd "github.com/pyro-cluster/pyro-cluster/internal/cli/support"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/topics"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/conductor"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/support"
 	"github.com/pyro-cluster/pyro-cluster/internal/text/textfile"
-	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
 	"github.com/pyro-cluster/pyro-cluster/server"
 )
 

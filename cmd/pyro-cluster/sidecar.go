@@ -16,9 +16,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/replicate"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/sidecar"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/conductor"
 	"github.com/pyro-cluster/pyro-cluster/internal/sys/serveenv"
 	"github.com/pyro-cluster/pyro-cluster/naming"
-	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
 )
 
 type sidecarFlags struct {

@@ -29,7 +29,7 @@ var layerRules = []layerRule{
 	{"consensus knows neither Pyro's protocol nor the services", "cluster/...", "...", "cluster/... fsm internal/*"},
 	{"the name server sees its store through an interface", "naming/...", "...", "naming/... core/... failover fsm internal/* internal/client/... internal/testutil/..."},
 	{"events need no name server, and see their store through an interface", "events/...", "...", "events/... core/... failover fsm internal/* internal/client/... internal/testutil/..."},
-	{"what is built on the clients knows no node", "acl/... agents/... console/... gateway/... loadtest/... metrics replica/... tracing/...", "cluster/... metrics/node", ""},
+	{"what is built on the clients knows no node", "acl/... agents/... console/... gateway/... loadtest/... metrics replica/... tracing/...", "cluster/... internal/node/nodemetrics", ""},
 	{"only the command line, tests and examples assemble a node", "acl/... agents/... cluster/... console/... gateway/... loadtest/... metrics/... replica/... tracing/...", "server/...", ""},
 	{"shared helpers are leaves, though errcode needs Python's exceptions", helpers, "...", helpers + " core/python core/internal/..."},
 	{"the libraries need no part of a node or of the command line", "acl/... agents/... cluster/... core/... events/... failover/... fsm/... gateway/... metrics naming/... replica/... tracing/...", "internal/node/...", ""},

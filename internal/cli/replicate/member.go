@@ -12,7 +12,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/sidecar"
-	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/conductor"
 )
 
 // EnsureMember creates the object name from d if it does not exist, and returns nil if member, a

@@ -14,7 +14,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/conductor"
 )
 
 var errUsage = errors.New("wrong usage")

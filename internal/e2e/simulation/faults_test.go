@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e/simulation/simdisk"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/conductor"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/simnet"
-	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
 )
 
 // fault is a kind of fault.  inject returns what heals it, or nil if it ends by itself.

@@ -13,9 +13,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e/simulation/simdisk"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e/workload"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/conductor"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/simnet"
 	"github.com/pyro-cluster/pyro-cluster/replica"
-	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
 )
 
 var allGray = flag.Bool("simulate.gray", false, "run all of TestGrayFailures, and not only quickGray")

@@ -14,9 +14,9 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/conductor"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/simnet"
 	"github.com/pyro-cluster/pyro-cluster/naming"
-	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
 )
 
 var allLiveness = flag.Bool("simulate.liveness", false, "run TestLiveness with every failure, and not only with quickFailures")

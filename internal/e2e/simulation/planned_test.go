@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/conductor"
 )
 
 // checkPlannedChanges transfers leadership, and stops nodes and members gracefully, one at a time and

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/node/conductor"
 	"github.com/pyro-cluster/pyro-cluster/replica"
-	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
 )
 
 const (

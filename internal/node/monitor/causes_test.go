@@ -10,9 +10,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/memberstats"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/conductor"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
 	"github.com/pyro-cluster/pyro-cluster/naming"
-	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
 )
 
 // statusAfter runs the node's monitor for a while, and returns what "pyro-cluster status" makes of it.

@@ -8,11 +8,11 @@ import (
 	"sync"
 
 	"github.com/pyro-cluster/pyro-cluster/acl"
-	"github.com/pyro-cluster/pyro-cluster/console"
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	pyroevents "github.com/pyro-cluster/pyro-cluster/events"
-	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/conductor"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/console"
 )
 
 // events calls the node's broker and its service for replicated objects like an ordinary client, but

@@ -3,8 +3,8 @@ package webui
 import (
 	"fmt"
 
-	"github.com/pyro-cluster/pyro-cluster/console"
-	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/conductor"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/console"
 )
 
 // summarize returns the summaries of replicated Python objects by name.

@@ -4,8 +4,8 @@ import (
 	"maps"
 	"testing"
 
-	"github.com/pyro-cluster/pyro-cluster/console"
-	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/conductor"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/console"
 )
 
 func TestSummarize(t *testing.T) {

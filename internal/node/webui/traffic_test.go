@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/console"
 	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/console"
 	"github.com/pyro-cluster/pyro-cluster/metrics"
 )
 

@@ -16,13 +16,13 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/pyro-cluster/pyro-cluster/acl"
-	"github.com/pyro-cluster/pyro-cluster/console"
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	pyroevents "github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/events/broker"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/conductor"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/console"
 	"github.com/pyro-cluster/pyro-cluster/metrics"
-	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

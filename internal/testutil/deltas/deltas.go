@@ -1,5 +1,5 @@
 // Package deltas lets a Go object stand in for a Python object with tables, whose protocol is in
-// replica/conductor/chain_member.go.  A delta splices the serialized state, and has the checksum of what it
+// internal/node/conductor/chain_member.go.  A delta splices the serialized state, and has the checksum of what it
 // applies to, so one that is lost, doubled or out of order is an error.
 package deltas
 

@@ -15,9 +15,9 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/conductor"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/bench/internal/measure"
-	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
 )
 
 // bank is three nodes with default settings, and three servers of an object with accounts.  Its

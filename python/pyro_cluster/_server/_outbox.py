@@ -1,6 +1,6 @@
 """Collects the events that the calls of a replicated object publish, until the leader commits them with the state.
 
-replica/conductor/primary_publish.go has the protocol.
+internal/node/conductor/primary_publish.go has the protocol.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from typing import NamedTuple, TypeAlias
 from .._services._publish import check_delay, encode_event
 
 _MAX_DATA_BYTES = (1 << 20) + (1 << 10) + 1  # as in a durable topic, with the id of the serializer
-_MAX_OUTBOX_MIB = 40  # Only error texts use this. The real limit is maxOutboxBytes in replica/conductor/outbox.go
+_MAX_OUTBOX_MIB = 40  # Only error texts use this. The real limit is maxOutboxBytes in internal/node/conductor/outbox.go
 _EVENT_OVERHEAD = 128  # about what the nodes store with each event
 
 Event: TypeAlias = tuple[str, str, str, bytes] | tuple[str, str, str, bytes, float]

@@ -149,7 +149,7 @@ class Replica:
         self.state.close()
 
     def get_state(self, step: str | None = None, *args: Any) -> Any:
-        """Return the state or a delta, or run one of the steps in replica/conductor/chain_member.go."""
+        """Return the state or a delta, or run one of the steps in internal/node/conductor/chain_member.go."""
         connection = current_context.client
         with self._locked():
             if step == "begin":

@@ -283,7 +283,7 @@ def store(r: Release) -> None:
     if is_06_or_later:
         store_schedule(r)
         store_versioned(r)
-    if (r.source / "replica/conductor/commit_parts.go").exists():
+    if (r.source / "internal/node/conductor/commit_parts.go").exists():
         store_large(r)
     store_agents(r)
     # A node probes the members of groups, and in a test their ports would belong to somebody else.

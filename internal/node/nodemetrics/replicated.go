@@ -5,7 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/conductor"
 )
 
 // NewReplicated registers the metrics of replicated objects.  stats, usually
