@@ -12,7 +12,7 @@ export GOFLAGS := -trimpath $(filter-out -trimpath,$(shell go env GOFLAGS 2>/dev
 GO = GOGC=400 go
 TESTFLAGS = -exec 'env GOGC=100 CGO_ENABLED=0' -vet=off -count=1
 
-VERSION ?= $(shell sed -n 's/^const Product = "\(.*\)"/\1/p' internal/versions/product.go)
+VERSION ?= $(shell sed -n 's/^const Product = "\(.*\)"/\1/p' internal/base/protocol/versions/product.go)
 BENCHTIME ?= 1s
 # Makes two targets at once.  Tests never run that way, because many depend on real time.
 SIDE_BY_SIDE = $(MAKE) --no-print-directory -j 2

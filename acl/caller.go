@@ -7,8 +7,8 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/auth"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/servedcall"
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/peeraddr"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/servedcall"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/peeraddr"
 )
 
 // Caller is the client that requests an action.

@@ -10,7 +10,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/text/textfile"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/textfile"
 )
 
 // A finding is an item of a rule that is valid, but is unlikely to match what its author meant.

@@ -10,7 +10,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/pyro-cluster/pyro-cluster/events/topic"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/yamlfile"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/yamlfile"
 )
 
 // Action is the verb of a permission.

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/versions"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/versions"
 )
 
 func TestRecordVersion(t *testing.T) {

@@ -15,10 +15,10 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftext"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/sockerr"
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/socket"
-	"github.com/pyro-cluster/pyro-cluster/internal/wait/backoff"
-	"github.com/pyro-cluster/pyro-cluster/internal/wait/deadline"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/sockerr"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/socket"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/backoff"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/deadline"
 )
 
 // faultDetector starts an election as soon as the leader is gone, long before raft's own timeouts.

@@ -15,7 +15,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/waiters"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/wait/notify"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/notify"
 )
 
 // machine is the state machine as raft sees it.

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/listener"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/listener"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/simnet"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 )

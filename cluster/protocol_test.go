@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
-	"github.com/pyro-cluster/pyro-cluster/internal/versions"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/versions"
 )
 
 // peerOfVersion answers each hello as a node with another version of the protocol does.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/once"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callmeta"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/callmeta"
 )
 
 // callMeta is the metadata of an outgoing call, with the methods that need the wire format.

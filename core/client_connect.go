@@ -11,8 +11,8 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/openfiles"
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/sockerr"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/openfiles"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/sockerr"
 )
 
 // annotationServerToken carries the result of [ProxyOptions].ServerToken in CONNECT.

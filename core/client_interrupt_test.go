@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
-	"github.com/pyro-cluster/pyro-cluster/internal/wait/deadline"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/deadline"
 )
 
 // fakeConn knows whether reads would fail.

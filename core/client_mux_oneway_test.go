@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/admission"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/simnet"
-	"github.com/pyro-cluster/pyro-cluster/internal/wait/admission"
 )
 
 // onewaySink counts the calls that have run to their end.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/tcpdial"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/tcpdial"
 )
 
 // Caller is what a [Proxy] of one endpoint and a proxy of an object group have in common.

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/errcode"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/errcode"
 )
 
 // TestExceptionHierarchy is Pyro5's errors.py.

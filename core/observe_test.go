@@ -17,7 +17,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/wait/notify"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/notify"
 )
 
 // recorder is an observer that keeps all it is told.

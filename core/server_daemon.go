@@ -19,10 +19,10 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/quota"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/replycache"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/errcode"
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/listener"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/paniclog"
-	"github.com/pyro-cluster/pyro-cluster/internal/wait/backoff"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/errcode"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/listener"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/paniclog"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/backoff"
 )
 
 // Daemon serves objects on one listener, with a goroutine for each connection.  The calls of a

@@ -16,8 +16,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/replycache"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callmeta"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/errcode"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/callmeta"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/errcode"
 )
 
 // A daemon can act as a reverse proxy for objects on other servers.  Each client connection gets

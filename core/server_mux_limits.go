@@ -2,7 +2,7 @@ package core
 
 import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/errcode"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/errcode"
 )
 
 // The limits for the asynchronous calls of a multiplexed connection.

@@ -2,7 +2,7 @@ package core
 
 import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/errcode"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/errcode"
 )
 
 // Unavailable returns the error with which a served method sends its call to another member of the

@@ -16,7 +16,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/wait/notify"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/notify"
 )
 
 const (

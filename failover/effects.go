@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/errcode"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/errcode"
 )
 
 // effects is what the failed attempts of a call may have done.  Every attempt is recorded here, and

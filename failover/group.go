@@ -11,8 +11,8 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/outcomes"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/namerules"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/namerules"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/outcomes"
 )
 
 const (

@@ -8,8 +8,8 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/sockerr"
-	"github.com/pyro-cluster/pyro-cluster/internal/wait/admission"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/sockerr"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/admission"
 )
 
 // This file detects members that hang: the process is stopped, the machine swaps, or a firewall

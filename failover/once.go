@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/sockerr"
-	"github.com/pyro-cluster/pyro-cluster/internal/wait/backoff"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/sockerr"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/backoff"
 )
 
 // A call of an [expose.Once] method is never retried blindly.  After a lost reply, the proxy

@@ -10,8 +10,8 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/evidence"
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/tcpdial"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/evidence"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/tcpdial"
 )
 
 // pingerIdleTimeout is how long a connection for keepalives stays open after its last PING.

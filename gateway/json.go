@@ -4,7 +4,7 @@ import (
 	"bytes"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/jsonext"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/jsonext"
 )
 
 // fromJSON reads JSON as Python does, and keeps the order of objects.

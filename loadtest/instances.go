@@ -16,8 +16,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/proctree"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/proctree"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/spawn"
 )
 
 // minStopTimeout is how long a program may take to end after SIGTERM, unless --fault-timeout is longer.

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"runtime"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/proctree"
 	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/fault"
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/proctree"
 )
 
 // checkPlatform refuses a fault of spawned processes that this operating system does not support.

@@ -13,7 +13,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events"
-	"github.com/pyro-cluster/pyro-cluster/internal/wait/deadline"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/deadline"
 )
 
 const (

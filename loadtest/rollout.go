@@ -9,8 +9,8 @@ import (
 	"sync"
 	"syscall"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/deadline"
 	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/fault"
-	"github.com/pyro-cluster/pyro-cluster/internal/wait/deadline"
 )
 
 // deployer adds rollouts and rollbacks to the faults of spawned processes.  It makes a replacement

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/text/parse"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/yamlfile"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/parse"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/yamlfile"
 )
 
 // ReadScenario merges a scenario file into s: settings that the file omits keep their values.  An

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/text/yamlfile"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/yamlfile"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/traffic"
 )
 

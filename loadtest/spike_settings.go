@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/parse"
 	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/report"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/parse"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/traffic"
 )
 

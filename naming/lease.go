@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/suspend"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/suspend"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 

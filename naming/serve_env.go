@@ -9,9 +9,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/serveenv"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/parse"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/textfile"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/serveenv"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/parse"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/textfile"
 )
 
 // advertiseFromEnv sets Daemon.Advertise from its variable, unless the program has set it.

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/servedcall"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/servedcall"
 )
 
 // optionsByObject returns the options of each object.  An option for a method applies to the objects

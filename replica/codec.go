@@ -3,7 +3,7 @@ package replica
 import (
 	"errors"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/varint"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/varint"
 )
 
 var errCorrupt = errors.New("replica: corrupt record")

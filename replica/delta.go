@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"slices"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/topicrules"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/varint"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/topicrules"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/varint"
 )
 
 // In primary mode, a delta is a saved state that has the object's whole snapshot, but only the

@@ -1,6 +1,6 @@
 package replica
 
-import "github.com/pyro-cluster/pyro-cluster/internal/protocol/varint"
+import "github.com/pyro-cluster/pyro-cluster/internal/base/protocol/varint"
 
 // The first byte of an event in the log is its kind.
 const (

@@ -5,9 +5,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/errcode"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/servedcall"
-	"github.com/pyro-cluster/pyro-cluster/internal/wait/admission"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/errcode"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/servedcall"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/admission"
 )
 
 // batchTime bounds the work that a replica has in the log, or in one batch.  Further calls wait at

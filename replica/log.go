@@ -8,7 +8,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/topicrules"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/topicrules"
 )
 
 // eventLog is an ordered log that is stored on a quorum of the nodes.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/servedcall"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/servedcall"
 	"golang.org/x/sync/semaphore"
 )
 

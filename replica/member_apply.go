@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/varint"
-	"github.com/pyro-cluster/pyro-cluster/internal/versions"
-	"github.com/pyro-cluster/pyro-cluster/internal/wait/admission"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/varint"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/versions"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/admission"
 	"golang.org/x/sync/semaphore"
 )
 

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/wait/admission"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/admission"
 )
 
 // errStandby is what callers get from a standby replica.  It makes them fail over.

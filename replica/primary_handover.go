@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/namerules"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/varint"
-	"github.com/pyro-cluster/pyro-cluster/internal/wait/deadline"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/namerules"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/varint"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/deadline"
 )
 
 // Handover.  The replica with the latest claim holds the role of the primary.  It gives the role up

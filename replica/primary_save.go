@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"slices"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/varint"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/varint"
 )
 
 // save appends the state to the log, if it has changed.  The error is errStandby if another replica

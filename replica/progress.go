@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/wait/notify"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/notify"
 )
 
 // progress tracks how much of the log was applied.

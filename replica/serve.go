@@ -11,9 +11,9 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/events"
-	"github.com/pyro-cluster/pyro-cluster/internal/memberstats"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/namerules"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/topicrules"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/memberstats"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/namerules"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/topicrules"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 

@@ -6,7 +6,7 @@ import (
 	"reflect"
 	"strings"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/text/jsonext"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/jsonext"
 )
 
 // warnOfOmittedFields warns if the snapshot is the object's plain JSON, and that leaves fields out.

@@ -13,10 +13,10 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/memberstats"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/errcode"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/paniclog"
-	"github.com/pyro-cluster/pyro-cluster/internal/wait/admission"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/errcode"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/memberstats"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/paniclog"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/admission"
 )
 
 // Object is a Go value that package replica can replicate.  The methods of this interface are not

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/varint"
-	"github.com/pyro-cluster/pyro-cluster/internal/versions"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/varint"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/versions"
 )
 
 func TestSnapshotOfNewerVersion(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/varint"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/varint"
 )
 
 // memberID identifies a replica for the lifetime of one Serve.

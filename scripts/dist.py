@@ -51,7 +51,7 @@ def set_value(file: Path, prefix: str, value: str) -> None:
 
 
 def set_version(source: Path, version: str, image: str) -> None:
-    set_value(source / "internal/versions/product.go", "const Product = ", f'"{version}"')
+    set_value(source / "internal/base/protocol/versions/product.go", "const Product = ", f'"{version}"')
     set_value(source / "python/pyro_cluster/__init__.py", "__version__ = ", f'"{version}"')
     set_value(source / "deploy/k8s/chart/values.yaml", "image: ", image)
     set_value(source / "deploy/k8s/server-chart/values.yaml", "  image: ", image)  # that of the sidecar

@@ -18,7 +18,7 @@ CHANGELOG = ROOT / "CHANGELOG.md"
 CITED_PAGES = ROOT / "internal/repocheck/testdata/cited_pages.txt"
 REPORTS = ROOT / "internal/loadtest/report/testdata/releases"
 # TestOneVersion in internal/repocheck checks that these agree.
-FILES_WITH_VERSION = ["internal/versions/product.go", "python/pyro_cluster/__init__.py", "Containerfile"]
+FILES_WITH_VERSION = ["internal/base/protocol/versions/product.go", "python/pyro_cluster/__init__.py", "Containerfile"]
 # The reports of all releases are compared with each other, so they need the same load.
 LOAD_TEST = "loadtest run --spawn nodes=1,replicas=1 --rate 250 --duration 2s --warmup 500ms --interval 250ms --seed 1"
 
@@ -66,7 +66,7 @@ def describe(version: str, revision: str) -> Release:
     commit = output("git", "rev-parse", "--verify", "--short=8", f"{revision}^{{commit}}")
     if output("git", "rev-list", "-1", commit, "--not", "HEAD"):
         sys.exit(f"pin-release: {commit} is not in the history of this branch, so a clone would lack it")
-    reported = go_constant(commit, "internal/versions", "Product")
+    reported = go_constant(commit, "internal/base/protocol/versions", "Product")
     if reported != development_version(version):
         sys.exit(f"pin-release: {commit} has the version {reported}, want {development_version(version)}")
     date = output("git", "log", "-1", "--format=%cs", commit)

@@ -73,7 +73,7 @@ test-macos: venv ## the demo, the README and the tutorial with a Mac's one addre
 	@command -v lsof >/dev/null || scripts/need-packages.sh lsof
 	scripts/in-memory.sh $(PCLUSTER_PYTHON) scripts/like_macos.py make first-day-on-macos
 first-day-on-macos: demo
-	$(GO) test $(TESTFLAGS) ./internal/spawn ./internal/sys/proctree
+	$(GO) test $(TESTFLAGS) ./internal/base/sys/spawn ./internal/base/sys/proctree
 	$(PYTEST) --stacks-after=0 python/tests/guides/first_day_on_macos.py
 
 # These tests move gigabytes, fill limits of the state machine or simulate many runs, which takes the race detector minutes.

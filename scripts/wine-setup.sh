@@ -61,4 +61,4 @@ if [ "$(cat "$kit/made-from" 2>/dev/null || true)" != "$want" ]; then
 fi
 build pyro-cluster ./cmd/pyro-cluster build
 build core-test ./core test -c -vet=off
-build sockerr-test ./internal/sys/sockerr test -c -vet=off
+build sockerr-test ./internal/base/sys/sockerr test -c -vet=off

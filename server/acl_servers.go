@@ -8,8 +8,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/acl"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/servedcall"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/authn"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/servedcall"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 

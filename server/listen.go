@@ -11,12 +11,12 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/acl"
 	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/namerules"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/listener"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/openfiles"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/authn"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/nodetrace"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/webauth"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/namerules"
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/listener"
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/openfiles"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 

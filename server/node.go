@@ -16,6 +16,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/events/broker"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/gateway"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/outcomes"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/host"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/listener"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/audit"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/authn"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/authz"
@@ -24,9 +27,6 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/node/nodetrace"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/webauth"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/webui"
-	"github.com/pyro-cluster/pyro-cluster/internal/outcomes"
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/host"
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/listener"
 	"github.com/pyro-cluster/pyro-cluster/naming/nameserver"
 )
 

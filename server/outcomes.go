@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/pyro-cluster/pyro-cluster/acl"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/outcomes"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/monitor"
-	"github.com/pyro-cluster/pyro-cluster/internal/outcomes"
 )
 
 // Each node forwards its clients' reports to the other nodes, so that all compute the same status.

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/wait/deadline"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/deadline"
 )
 
 // All limits of a shutdown count from its start, unless a step says otherwise.  stopTimeout leaves a

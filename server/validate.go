@@ -13,8 +13,8 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/gateway"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/listener"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/conductor"
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/listener"
 	"github.com/pyro-cluster/pyro-cluster/naming/nameserver"
 )
 

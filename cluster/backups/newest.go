@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/text/backupname"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/backupname"
 )
 
 // Newest returns the path of the newest backup that a [Saver] has written to dir.  That is the one

@@ -10,7 +10,7 @@ import (
 	"slices"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/backupname"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/backupname"
 )
 
 var errNoRoom = errors.New("the disk has no room for a backup with events")

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/backupname"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/backupname"
 )
 
 // saverOnDisk returns a saver that has a disk of that size to itself.

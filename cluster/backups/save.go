@@ -11,7 +11,7 @@ import (
 	"path/filepath"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/atomicfile"
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/flock"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/flock"
 )
 
 // Save atomically creates or replaces the file at path with the output of write.  After an error or a

@@ -15,7 +15,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/backupname"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/backupname"
 )
 
 func emptyBackup(context.Context) (*Backup, error) {

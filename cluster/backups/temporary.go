@@ -7,8 +7,8 @@ import (
 	"regexp"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/flock"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/backupname"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/flock"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/backupname"
 )
 
 // abandonedAfter is how long a temporary file must be unchanged to count as left by a crash.  A missing

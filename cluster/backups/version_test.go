@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/versions"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/versions"
 )
 
 // A higher version with the right checksum is a newer backup, and with a wrong one a flipped bit.

@@ -12,8 +12,8 @@ import (
 	"golang.org/x/term"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/backups"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/backupname"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/escape"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/backupname"
 )
 
 // isStandardOutput reports whether path is "-" or another name of stdout, such as /dev/stdout.

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"syscall"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/sockerr"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/sockerr"
 )
 
 // bindError adds the flag that selects the port to a failure to listen.  Other errors are unchanged.

@@ -11,9 +11,9 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/text/parse"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/yamlfile"
-	"github.com/pyro-cluster/pyro-cluster/internal/versions"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/versions"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/parse"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/yamlfile"
 )
 
 // contextsVersion is the newest format of the file that this program reads.

@@ -15,7 +15,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/ports"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/ports"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )

@@ -14,10 +14,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/proctree"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/backoff"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/escape"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/outlet"
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/proctree"
-	"github.com/pyro-cluster/pyro-cluster/internal/wait/backoff"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 

@@ -10,6 +10,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/agents"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/audit"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/contracts"
@@ -24,7 +25,6 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/topics"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/authn"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/introspect"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
 )
 
 // The commands in this file have their own packages, which are released API.  Each package declares

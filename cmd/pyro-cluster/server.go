@@ -12,13 +12,13 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/listener"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/openfiles"
 	gatewaycmd "github.com/pyro-cluster/pyro-cluster/internal/cli/gateway"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/sdnotify"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/settings"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/conductor"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/memory"
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/listener"
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/openfiles"
 	"github.com/pyro-cluster/pyro-cluster/server"
 )
 

@@ -18,11 +18,11 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/acl"
 	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/core/certs"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/textfile"
 	supportcmd "github.com/pyro-cluster/pyro-cluster/internal/cli/support"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/topics"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/conductor"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/support"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/textfile"
 	"github.com/pyro-cluster/pyro-cluster/server"
 )
 

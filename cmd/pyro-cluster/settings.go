@@ -18,10 +18,10 @@ import (
 
 	"golang.org/x/term"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/serveenv"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/textfile"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/yamlfile"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/settings"
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/serveenv"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/textfile"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/yamlfile"
 )
 
 // environment is the program's view of its process and machine.  Tests pass their own.

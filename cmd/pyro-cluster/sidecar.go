@@ -14,10 +14,10 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/serveenv"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/replicate"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/sidecar"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/conductor"
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/serveenv"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 

@@ -29,7 +29,7 @@ import (
 	"strings"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/textfile"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/textfile"
 )
 
 // Check authenticates a new client by its handshake and the [core.CallInfo] of ctx.  An error

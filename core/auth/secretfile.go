@@ -14,7 +14,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/text/textfile"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/textfile"
 )
 
 // SecretFile is like [Secret], with one secret per line of a file.  Blank lines and lines that begin

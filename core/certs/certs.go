@@ -16,7 +16,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/text/textfile"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/textfile"
 )
 
 // Options name the PEM files; Pyro5's settings that mean the same are in

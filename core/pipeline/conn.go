@@ -24,9 +24,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/once"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callmeta"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/errcode"
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/tcpdial"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/callmeta"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/errcode"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/tcpdial"
 )
 
 // annotationForwarded marks the CONNECT of a node that forwards calls.  The receiver does not

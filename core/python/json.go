@@ -11,7 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/limits"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/jsonext"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/jsonext"
 )
 
 // JSON is JSON as Python's json module reads and writes it: with NaN, Infinity and -Infinity, and

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/text/paniclog"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/paniclog"
 )
 
 // The registry of types is global to the process, as Pyro's is (Pyro5 docs, "Customizing

@@ -9,8 +9,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/jobview"
-	"github.com/pyro-cluster/pyro-cluster/internal/outcomes"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/jobview"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/outcomes"
 )
 
 // ObjectID, "Pyro.EventService", is the id under which a daemon registers [Broker.Servant].

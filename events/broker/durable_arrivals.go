@@ -4,7 +4,7 @@ import (
 	"sync"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/wait/notify"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/notify"
 )
 
 // arrivals wakes the readers that wait for new events of durable topics. The zero value is ready.

@@ -10,7 +10,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/topicrules"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/topicrules"
 )
 
 // The checks in this file keep clients from dropping what a replicated Go object needs to start. The

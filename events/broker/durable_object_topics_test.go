@@ -10,7 +10,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/events/broker"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/topicrules"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/topicrules"
 )
 
 func TestRemoveTopicsOfAnObject(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/outcomes"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/outcomes"
 )
 
 // The default errors of a dead letter, used if no worker has reported an error.

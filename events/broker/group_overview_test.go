@@ -10,7 +10,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/acl"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events"
-	"github.com/pyro-cluster/pyro-cluster/internal/jobview"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/jobview"
 )
 
 func (j jobs) overview(lettersBefore uint64) *jobview.Group {

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/jobview"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/jobview"
 )
 
 // workRequest begins a message that asks the leader for the workers and the running jobs of a

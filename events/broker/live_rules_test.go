@@ -15,7 +15,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/servedcall"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/servedcall"
 )
 
 // newPickyListener serves a callback whose program refuses the message "bad" as not executed.

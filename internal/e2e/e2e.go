@@ -28,7 +28,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/flock"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/flock"
 )
 
 // root finds the top of the checkout, from the directory in which the test binary starts.

@@ -15,7 +15,7 @@ func TestSocketErrors(t *testing.T) {
 	const eachFile = `{{range .GoFiles}}{{$.ImportPath}}/{{println .}}{{end}}`
 	for _, line := range list(t, "-find", "-f", eachFile, "./...") {
 		file := strings.TrimPrefix(line, module)
-		if matches("internal/sys/sockerr/... internal/testutil/...", file) || notForWindows.MatchString(file) {
+		if matches("internal/base/sys/sockerr/... internal/testutil/...", file) || notForWindows.MatchString(file) {
 			continue
 		}
 		source, err := os.ReadFile("../../" + file)
@@ -23,7 +23,7 @@ func TestSocketErrors(t *testing.T) {
 			t.Fatal(err)
 		}
 		if found := constant.Find(source); found != nil {
-			t.Errorf("%s has %s, which no socket returns on Windows: use internal/sys/sockerr", file, found)
+			t.Errorf("%s has %s, which no socket returns on Windows: use internal/base/sys/sockerr", file, found)
 		}
 	}
 }

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/versions"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e/releases"
-	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 )
 
 func TestOneVersion(t *testing.T) {

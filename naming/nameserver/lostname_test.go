@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/namerules"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/namerules"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/namingtest"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/openfiles"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/openfiles"
 )
 
 const (

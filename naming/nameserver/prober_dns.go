@@ -8,9 +8,9 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/evidence"
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/sockerr"
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/tcpdial"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/evidence"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/sockerr"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/tcpdial"
 )
 
 // This file keeps the health checks working while DNS fails.  Such a failure may be this node's own,

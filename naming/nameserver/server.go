@@ -10,7 +10,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/outcomes"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/outcomes"
 )
 
 // Store holds the replicated state.  A node of package cluster implements it.

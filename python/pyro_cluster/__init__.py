@@ -64,7 +64,7 @@ from ._services._stream import Stream
 from ._services._subscribe import Event
 from ._state._storing._table import Table
 
-__version__ = "0.11.0.dev0"  # as in internal/versions/product.go
+__version__ = "0.11.0.dev0"  # as in internal/base/protocol/versions/product.go
 
 __all__ = [
     "CallInfo",

@@ -1,6 +1,6 @@
 """The rule that decides how long a call may wait for its turn, in a client and in a server.
 
-Go's internal/wait/admission has the same rule, and both are tested against its testdata/rule.json.
+Go's internal/base/wait/admission has the same rule, and both are tested against its testdata/rule.json.
 """
 
 from __future__ import annotations

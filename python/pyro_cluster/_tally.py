@@ -1,4 +1,4 @@
-"""Counts errors by their classes, for the cluster's status. The nodes check the same limits in internal/outcomes."""
+"""Counts errors by their classes, for the cluster's status. The nodes check the same limits in internal/base/protocol/outcomes."""
 
 from __future__ import annotations
 

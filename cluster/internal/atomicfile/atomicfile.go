@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"runtime"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/host"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/host"
 )
 
 // WriteFile replaces a file.  After a crash there is either the old file or the new one, and never

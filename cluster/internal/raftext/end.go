@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/wait/notify"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/notify"
 )
 
 // LogEnd is the last index of the leader's log, on which idle pipelines wait.  The zero value means

@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/wait/chanlock"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/chanlock"
 )
 
 // currentTerm is raft's key for its term.

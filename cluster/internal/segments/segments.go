@@ -23,8 +23,8 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/atomicfile"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/host"
-	"github.com/pyro-cluster/pyro-cluster/internal/wait/chanlock"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/host"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/chanlock"
 )
 
 // Files are the segments of a node.  Only the state machine's goroutine writes events and calls

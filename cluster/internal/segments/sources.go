@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/wait/deadline"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/deadline"
 )
 
 // pingTimeout is the shortest request timeout of any profile.  It leaves a backup, which waits for

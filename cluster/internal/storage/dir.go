@@ -14,9 +14,9 @@ import (
 	"path/filepath"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/atomicfile"
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/flock"
-	"github.com/pyro-cluster/pyro-cluster/internal/versions"
-	"github.com/pyro-cluster/pyro-cluster/internal/wait/chanlock"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/versions"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/flock"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/chanlock"
 )
 
 // The files of a data directory.

@@ -15,7 +15,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/atomicfile"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/wal"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/versions"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/versions"
 )
 
 // openLogStore opens the log of a data directory after checking it for damage, and migrates it to

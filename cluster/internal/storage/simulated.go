@@ -3,7 +3,7 @@ package storage
 import (
 	"github.com/hashicorp/raft"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/host"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/host"
 )
 
 // simulatedBolt lets a simulated disk delay or fail the transactions of raft-boltdb.

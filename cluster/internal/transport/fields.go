@@ -3,7 +3,7 @@ package transport
 import (
 	"errors"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/varint"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/varint"
 )
 
 // MaxString is the longest string in a message between nodes, in bytes.

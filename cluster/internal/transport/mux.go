@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/wait/deadline"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/deadline"
 )
 
 // mux multiplexes concurrent requests over one connection.  It is safe for concurrent use.

@@ -5,7 +5,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/listener"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/listener"
 )
 
 // Network is the one place at which a node reaches the network.  Functions that are nil use the

@@ -17,8 +17,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftext"
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/openfiles"
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/socket"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/openfiles"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/socket"
 )
 
 // Limits of the node-to-node port.

@@ -22,8 +22,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/atomicfile"
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/host"
-	"github.com/pyro-cluster/pyro-cluster/internal/wait/chanlock"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/host"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/chanlock"
 )
 
 // limits say how large a journal gets.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/bufpool"
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/socket"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/socket"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/socket"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/socket"
 )
 
 const (

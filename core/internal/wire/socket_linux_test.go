@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/socket"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/socket"
 )
 
 // socketPair returns the two ends of a connection over loopback.

@@ -6,7 +6,7 @@ import (
 	"net"
 	"syscall"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/socket"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/socket"
 )
 
 // MaxAsk is the size of the largest request that an [Asker] sends.

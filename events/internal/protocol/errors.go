@@ -7,9 +7,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events/topic"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/errcode"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/topicrules"
-	"github.com/pyro-cluster/pyro-cluster/internal/versions"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/errcode"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/topicrules"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/versions"
 )
 
 // The attributes of an exception that carry the Code and the Number of an [fsm.Result], and the

@@ -1,6 +1,6 @@
 package protocol
 
-import "github.com/pyro-cluster/pyro-cluster/internal/protocol/varint"
+import "github.com/pyro-cluster/pyro-cluster/internal/base/protocol/varint"
 
 // NextStatus is the first byte of the reply to next_events.
 type NextStatus byte

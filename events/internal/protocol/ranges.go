@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/varint"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/varint"
 )
 
 // RangesOf sorts offsets in place, and returns them as ranges.

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/examples/sun"
-	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/spawn"
 )
 
 // logbook has the numbers of the pictures that the camera took, as it says itself.

@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/versions"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/audit"
-	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 )
 
 // Program holds the dependencies that the main program supplies.

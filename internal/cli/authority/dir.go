@@ -14,7 +14,7 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/text/textfile"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/textfile"
 )
 
 // Name is the base name of the CA's own files: ca.pem and ca.key.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/text/parse"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/parse"
 )
 
 // marks are the //pyro: directives above a method.

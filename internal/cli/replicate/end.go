@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/conductor"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
 )
 
 func (p Program) newEnd() *cobra.Command {

@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/text/parse"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/textfile"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/parse"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/textfile"
 )
 
 // UseParsers makes a flag of one of pflag's own types accept the spellings of package parse, from

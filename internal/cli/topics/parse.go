@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/text/parse"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/parse"
 )
 
 const day = 24 * time.Hour

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pyro-cluster/pyro-cluster/events"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
 )
 
 // requeued is the result of "events requeue" in JSON.

@@ -18,9 +18,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/spawn"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/conductor"
-	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 )
 
 // replicatedObject is an object of three stock Pyro servers, whose clients are stock programs as

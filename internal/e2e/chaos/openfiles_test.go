@@ -11,8 +11,8 @@ import (
 	"testing"
 
 	"github.com/pyro-cluster/pyro-cluster/events"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/spawn"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
-	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 )
 
 // Idle connections beyond a node's limit of open files are refused, and leave it what its disk and

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/spawn"
 )
 
 var forcedStore = flag.String("chaos.store", "", "log store of all nodes, boltdb or wal; empty lets the seed choose")

@@ -10,8 +10,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/proctree"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/proctree"
 )
 
 // TestUnitRestartsAfterCrash runs a node in the environment of the systemd unit, and crashes it.

@@ -16,8 +16,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/spawn"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
-	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 )
 
 // serverKind is a kind of server, or a set of them.

@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/spawn"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
-	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 )
 
 // The machines, and the addresses of the network that they share.

@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/spawn"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/report"
-	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 )
 
 const partitionRecipe = "../../../examples/guides/partition.sh"

@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/proctree"
-	"github.com/pyro-cluster/pyro-cluster/internal/wait/notify"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/proctree"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/notify"
 )
 
 // maxOutput bounds what is kept of a program's output, in bytes; the rest is read and dropped.

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"syscall"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/tcpdial"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/tcpdial"
 )
 
 // failure is a way in which a new connection fails.  One of lookup and connect is set.

@@ -15,9 +15,9 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/host"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/tcpdial"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e/simulation/simdisk"
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/host"
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/tcpdial"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/simnet"
 	"github.com/pyro-cluster/pyro-cluster/server"
 )

@@ -11,10 +11,10 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/host"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/chanlock"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/deadline"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e/workload"
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/host"
-	"github.com/pyro-cluster/pyro-cluster/internal/wait/chanlock"
-	"github.com/pyro-cluster/pyro-cluster/internal/wait/deadline"
 	"github.com/pyro-cluster/pyro-cluster/replica"
 )
 

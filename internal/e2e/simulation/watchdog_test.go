@@ -13,7 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/wait/deadline"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/deadline"
 )
 
 // These are real seconds for which simulated time may stand still.  A whole schedule takes a few.

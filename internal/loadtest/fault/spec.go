@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/text/parse"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/parse"
 )
 
 // Spec is a scheduled fault.  Its syntax is

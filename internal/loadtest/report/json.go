@@ -12,7 +12,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/text/textfile"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/textfile"
 )
 
 // Limits on the input of Read.

@@ -6,7 +6,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
 )
 
 // junitSuite is a test suite in the XML format of JUnit, which CI systems show.

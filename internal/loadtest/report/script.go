@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
 )
 
 // Script holds what only a run of a Python script has.  Each of its tasks is also a [Work].

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/text/parse"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/parse"
 )
 
 // Check is the result of one condition of the SLO.

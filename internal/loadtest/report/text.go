@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
 )
 
 // WriteText writes the summary for the end of a run: the requested load, a table of phases,

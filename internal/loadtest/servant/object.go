@@ -13,8 +13,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/flock"
 	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/ledger"
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/flock"
 )
 
 // maxPart bounds what one call of ledger() returns.

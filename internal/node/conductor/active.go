@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/wait/admission"
-	"github.com/pyro-cluster/pyro-cluster/internal/wait/notify"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/admission"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/notify"
 )
 
 // memberTimeout is how long a client waits while no member can be reached.

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
-	"github.com/pyro-cluster/pyro-cluster/internal/wait/admission"
-	"github.com/pyro-cluster/pyro-cluster/internal/wait/deadline"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/admission"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/deadline"
 )
 
 // logWindow is how much work may be in the log and unanswered.  A logged call always runs, so

@@ -12,7 +12,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/once"
 	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/wait/deadline"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/deadline"
 )
 
 // A checkpoint is due when the members have computed for saveAfter since the last one, and for

@@ -8,7 +8,7 @@ import (
 	"math/rand/v2"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/varint"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/varint"
 )
 
 // An object with tables (pc.Table) is stored as a chain: a snapshot and the deltas after it, as in an

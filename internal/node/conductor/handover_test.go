@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/wait/chanlock"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/chanlock"
 )
 
 func TestHandOverRunsNoCallAgain(t *testing.T) {

@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/varint"
-	"github.com/pyro-cluster/pyro-cluster/internal/versions"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/varint"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/versions"
 )
 
 // The size limits of a call apply to its message, as the client has encoded it.  Serpent may grow an

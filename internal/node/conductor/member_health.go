@@ -6,8 +6,8 @@ import (
 	"net"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/evidence"
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/sockerr"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/evidence"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/sockerr"
 )
 
 // drainNoticeLifetime is how long a drain notice shows that its server is running.  A server sends five

@@ -7,7 +7,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/memberstats"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/memberstats"
 )
 
 // meteredCall is a call that the leader measures, so that the status can evaluate the object's

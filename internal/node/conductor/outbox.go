@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/varint"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/varint"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
 )
 
 // The events that calls publish go through a transactional outbox, which is a durable topic beside the

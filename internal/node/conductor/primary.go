@@ -13,9 +13,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/once"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/wait/admission"
-	"github.com/pyro-cluster/pyro-cluster/internal/wait/backoff"
-	"github.com/pyro-cluster/pyro-cluster/internal/wait/notify"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/admission"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/backoff"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/notify"
 )
 
 // primary is the engine of [ModePrimary] (primary-backup replication with the log as the backup).

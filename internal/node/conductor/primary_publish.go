@@ -13,8 +13,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events/topic"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/topicrules"
-	"github.com/pyro-cluster/pyro-cluster/internal/versions"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/topicrules"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/versions"
 )
 
 // The protocol by which calls publish, between the nodes and a server of the Python package.  The leader

@@ -8,7 +8,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/once"
 	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/wait/admission"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/admission"
 )
 
 // A batch is bounded, so that it can go to the primary in one write and its first call does not wait

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/pyro-cluster/pyro-cluster/core/once"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/varint"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/varint"
 )
 
 // Bounds of a table of results.  maxKeySessions and maxKeys decide which calls of a log are

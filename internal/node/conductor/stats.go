@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/memberstats"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/memberstats"
 )
 
 // Stats are the counters of a [Service] since it started, summed over all objects, and the status

@@ -4,7 +4,7 @@ import (
 	"context"
 	"strings"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
 )
 
 // planRequeue plans to requeue the dead letter with the given id, or all dead letters if the id is

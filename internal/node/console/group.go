@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/events/topic"
-	"github.com/pyro-cluster/pyro-cluster/internal/jobview"
-	"github.com/pyro-cluster/pyro-cluster/internal/outcomes"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/jobview"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/outcomes"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/jobview"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/jobview"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/console"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/consoletest"
 	"github.com/pyro-cluster/pyro-cluster/naming"

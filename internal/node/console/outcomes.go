@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/outcomes"
-	"github.com/pyro-cluster/pyro-cluster/internal/wait/deadline"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/outcomes"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/deadline"
 )
 
 const (

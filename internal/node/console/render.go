@@ -13,8 +13,8 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
 )
 
 //go:embed assets

@@ -5,7 +5,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/topicrules"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/topicrules"
 )
 
 // ReplicaTopics are the topics that store a replicated Go object.

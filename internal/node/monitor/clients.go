@@ -12,8 +12,8 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/auth"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/servedcall"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/servedcall"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/outcomes"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
-	"github.com/pyro-cluster/pyro-cluster/internal/outcomes"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 

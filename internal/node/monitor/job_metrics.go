@@ -8,7 +8,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/events/topic"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/outcomes"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/outcomes"
 )
 
 const maxJobSeries = 1000 // limit on consumer groups that have series

@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/acl"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/peeraddr"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/authn"
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/peeraddr"
 )
 
 // Options configure an [Authenticator].

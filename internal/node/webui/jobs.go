@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/pyro-cluster/pyro-cluster/events/broker"
-	"github.com/pyro-cluster/pyro-cluster/internal/jobview"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/jobview"
 )
 
 // jobs is a console.Events that is also a [jobview.Source].

@@ -19,10 +19,10 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events/broker"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/chanlock"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/conductor"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/console"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/nodemetrics"
-	"github.com/pyro-cluster/pyro-cluster/internal/wait/chanlock"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 

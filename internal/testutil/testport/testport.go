@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/ports"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/ports"
 )
 
 // Reserve returns a port P of localhost, for TCP and UDP.  It also reserves P+o for each offset o.

@@ -9,7 +9,7 @@ import (
 	"os"
 	"os/exec"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/spawn"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/bench/internal/measure"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/bench/internal/pki"
 )

@@ -10,7 +10,7 @@ import (
 	"syscall"
 
 	"github.com/pyro-cluster/pyro-cluster/core/certs"
-	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/spawn"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/bench/internal/measure"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/bench/internal/pki"
 )

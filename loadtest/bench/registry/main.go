@@ -13,7 +13,7 @@ import (
 	"os"
 	"syscall"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/spawn"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/bench/internal/etcdnodes"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/bench/internal/measure"
 )

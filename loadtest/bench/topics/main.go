@@ -31,7 +31,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/spawn"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/bench/internal/measure"
 )
 

@@ -5,7 +5,7 @@ import (
 	"syscall"
 
 	"github.com/pyro-cluster/pyro-cluster/events"
-	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/spawn"
 )
 
 // pyroCluster is this project.  Its nodes have the default settings, apart from flags.

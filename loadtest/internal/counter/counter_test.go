@@ -14,9 +14,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/spawn"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/ledger"
-	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 )
 
 type callerFunc func(ctx context.Context, method string, out any, args ...any) error

@@ -22,7 +22,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
-	"github.com/pyro-cluster/pyro-cluster/internal/text/jsonext"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/jsonext"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/pyproc"
 )
 

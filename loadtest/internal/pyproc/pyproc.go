@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/proctree"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/proctree"
 )
 
 // exitTimeout is how long a process may take to exit after its input has been closed.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/text/parse"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/parse"
 )
 
 // Consistency is the consistency level of a read.  The zero value is [Linearizable].  Package

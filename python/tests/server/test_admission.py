@@ -9,7 +9,7 @@ from pyro_cluster._admission import Admission, Estimate, longest_wait
 from pyro_cluster._client import _slots
 from pyro_cluster._io._blocking import BlockingRuntime
 
-VECTORS = json.loads((Path(__file__).parents[3] / "internal/wait/admission/testdata/rule.json").read_text())
+VECTORS = json.loads((Path(__file__).parents[3] / "internal/base/wait/admission/testdata/rule.json").read_text())
 
 
 @pytest.mark.parametrize("vector", VECTORS["latest_start"], ids=str)

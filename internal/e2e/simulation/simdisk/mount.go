@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/sys/host"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/host"
 )
 
 // Mount is a disk as one process sees it.  It implements [host.Disk].

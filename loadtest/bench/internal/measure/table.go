@@ -7,7 +7,7 @@ import (
 	"slices"
 	"text/tabwriter"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/text/display"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
 )
 
 // Table collects the results of several rounds.  Rows and systems keep the order of their first result.
