@@ -5,8 +5,8 @@ import (
 	"context"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
-	"github.com/pyro-cluster/pyro-cluster/core/once"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/callmeta"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/once"
 )
 
 // callMeta is the metadata of an outgoing call, with the methods that need the wire format.

@@ -19,10 +19,10 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/replycache"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/traceback"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
-	"github.com/pyro-cluster/pyro-cluster/core/once"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/callmeta"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/errcode"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/once"
 )
 
 // clientConn is one connection of a proxy, used by one call at a time.

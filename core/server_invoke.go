@@ -8,9 +8,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/iterator"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/traceback"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
-	"github.com/pyro-cluster/pyro-cluster/core/once"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/callmeta"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/once"
 )
 
 // newCall makes the context of a method.

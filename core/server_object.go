@@ -8,8 +8,8 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/replycache"
-	"github.com/pyro-cluster/pyro-cluster/core/once"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/once"
 )
 
 // Metadata says what an object offers, as in the reply to Pyro's CONNECT.  Lists are sorted.

@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/pyro-cluster/pyro-cluster/core/once"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/once"
 )
 
 // numbered returns a context whose call has a number: that of a call in a step of an agent.

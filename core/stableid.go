@@ -5,8 +5,8 @@ import (
 	"strconv"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/relay"
-	"github.com/pyro-cluster/pyro-cluster/core/once"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/callmeta"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/once"
 )
 
 // StableCallID returns the id of the call that ctx belongs to, or "" outside of a served call.  It

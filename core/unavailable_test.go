@@ -14,9 +14,9 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
-	"github.com/pyro-cluster/pyro-cluster/core/once"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/memberstats"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/once"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/simnet"
 )
 

@@ -1,6 +1,6 @@
 package events
 
-import "github.com/pyro-cluster/pyro-cluster/events/topic"
+import "github.com/pyro-cluster/pyro-cluster/internal/base/protocol/topic"
 
 // Pattern selects topics: by name, by wildcards, or by a regular expression.
 type Pattern = topic.Pattern

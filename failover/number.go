@@ -6,8 +6,8 @@ import (
 	"encoding/binary"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
-	"github.com/pyro-cluster/pyro-cluster/core/once"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/callmeta"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/once"
 )
 
 // NumberAnnotation is the id of the annotation that carries a call's [Number].

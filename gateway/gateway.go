@@ -11,8 +11,8 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/core/python/re"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/errcode"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/re"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 

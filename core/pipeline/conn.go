@@ -22,10 +22,10 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/dial"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/relay"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
-	"github.com/pyro-cluster/pyro-cluster/core/once"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/callmeta"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/errcode"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/once"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/tcpdial"
 )
 

@@ -7,8 +7,8 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
-	"github.com/pyro-cluster/pyro-cluster/events/topic"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/topic"
 )
 
 // Guard authorizes operations on topics. Package acl has an implementation, and explains the

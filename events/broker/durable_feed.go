@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
-	"github.com/pyro-cluster/pyro-cluster/events/topic"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/topic"
 )
 
 // feed tails the log, and routes new events of durable topics to this node's live subscribers.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
-	"github.com/pyro-cluster/pyro-cluster/events/topic"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/topic"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/varint"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
-	"github.com/pyro-cluster/pyro-cluster/events/topic"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/topic"
 )
 
 // routed is a run of events inside a node: they differ only in their messages, and have consecutive

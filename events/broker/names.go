@@ -1,6 +1,6 @@
 package broker
 
-import "github.com/pyro-cluster/pyro-cluster/events/topic"
+import "github.com/pyro-cluster/pyro-cluster/internal/base/protocol/topic"
 
 // Most callers of these have a variable named topic, which shadows the package.
 

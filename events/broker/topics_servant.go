@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/pyro-cluster/pyro-cluster/events/topic"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/topic"
 )
 
 var kindNames = map[topic.Kind]string{topic.Exact: "topic", topic.Wildcard: "wildcard", topic.Expression: "expression"}

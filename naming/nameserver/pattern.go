@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/core/python/re"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/re"
 )
 
 const maxMatchTime = 5 * time.Second

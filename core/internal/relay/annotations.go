@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
-	"github.com/pyro-cluster/pyro-cluster/core/once"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/callmeta"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/once"
 )
 
 // EndToEnd returns a copy of annotations without the hop-by-hop ones.  Pyro copies the annotations

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/events/topic"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/topic"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/varint"
 )
 

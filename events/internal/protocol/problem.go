@@ -3,7 +3,7 @@ package protocol
 import (
 	"fmt"
 
-	"github.com/pyro-cluster/pyro-cluster/events/topic"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/topic"
 )
 
 // ProblemKind says why a durable subscription is stuck, or that it has lost events.

@@ -13,8 +13,8 @@ import (
 	"sync/atomic"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
-	"github.com/pyro-cluster/pyro-cluster/core/once"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/once"
 )
 
 // leaderAnnotation carries the leader's address in a follower's reply to a write.

@@ -4,7 +4,7 @@ import (
 	"crypto/rand"
 	"sync"
 
-	"github.com/pyro-cluster/pyro-cluster/core/once"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/once"
 )
 
 // keyPool makes idempotency keys for calls that have none, so that a node can retry a call with a

@@ -7,10 +7,10 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
-	"github.com/pyro-cluster/pyro-cluster/core/once"
 	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/errcode"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/once"
 )
 
 // errKeyExpired answers a duplicate whose reply is no longer cached.

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
-	"github.com/pyro-cluster/pyro-cluster/core/once"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/once"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/admission"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/backoff"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/notify"

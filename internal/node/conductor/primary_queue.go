@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/core/once"
 	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/once"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/admission"
 )
 

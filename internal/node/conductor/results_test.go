@@ -8,7 +8,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/pyro-cluster/pyro-cluster/core/once"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/once"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/tier"
 )
 

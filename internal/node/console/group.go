@@ -11,9 +11,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/events/topic"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/jobview"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/outcomes"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/topic"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 

@@ -6,9 +6,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/pyro-cluster/pyro-cluster/events/topic"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/outcomes"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/topic"
 )
 
 const maxJobSeries = 1000 // limit on consumer groups that have series

@@ -21,7 +21,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/pyro-cluster/pyro-cluster/core/python/re"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/re"
 )
 
 // For wildcards, a topic is split at the dots into tokens, which may be empty.
