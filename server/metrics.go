@@ -9,7 +9,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/monitor"
-	metricsnode "github.com/pyro-cluster/pyro-cluster/internal/node/nodemetrics"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/nodemetrics"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/webui"
 	"github.com/pyro-cluster/pyro-cluster/metrics"
 )
@@ -20,7 +20,7 @@ type nodeMetrics struct {
 	registry *prometheus.Registry
 	served   *monitor.Clients  // calls to the node's own objects
 	routed   *metrics.Failover // calls that the node forwards
-	node     *metricsnode.Metrics
+	node     *nodemetrics.Metrics
 	jobs     *monitor.JobMetrics
 	traffic  *webui.Traffic // the served and routed calls, as the web UI charts them
 
@@ -38,20 +38,20 @@ func (n *Node) initMetrics() (err error) {
 	if m.routed, err = metrics.NewFailover(m.traffic.And(m.registry), metrics.Options{}); err != nil {
 		return err
 	}
-	if m.node, err = metricsnode.New(m.registry, n.isReady); err != nil {
+	if m.node, err = nodemetrics.New(m.registry, n.isReady); err != nil {
 		return err
 	}
-	if _, err := metricsnode.NewEvents(m.registry, n.events); err != nil {
+	if _, err := nodemetrics.NewEvents(m.registry, n.events); err != nil {
 		return err
 	}
 	if n.saver != nil {
-		if err := metricsnode.NewBackups(m.registry, n.saver.Every, n.saver.Latest); err != nil {
+		if err := nodemetrics.NewBackups(m.registry, n.saver.Every, n.saver.Latest); err != nil {
 			return err
 		}
 	}
 	return errors.Join(
-		metricsnode.NewCertificates(m.registry, n.certificates),
-		metricsnode.NewReplicated(m.registry, n.conductor.Stats),
+		nodemetrics.NewCertificates(m.registry, n.certificates),
+		nodemetrics.NewReplicated(m.registry, n.conductor.Stats),
 		m.registry.Register(monitor.MemberMetrics(n.statsAtLeader)),
 		m.registry.Register(m.jobs),
 		metrics.RegisterProcess(m.registry, n.cfg.Version))
@@ -86,18 +86,18 @@ func (n *Node) initMonitor() error {
 		opts.BackupEvery, opts.Backup = n.saver.Every, n.saver.Latest
 	}
 	n.monitor = monitor.New(opts)
-	return metricsnode.NewProblems(n.metrics.registry, n.monitor.Local)
+	return nodemetrics.NewProblems(n.metrics.registry, n.monitor.Local)
 }
 
 // certificates lists Config.Certificates with the values of the metric's label "flag".
-func (n *Node) certificates() []metricsnode.Certificate {
+func (n *Node) certificates() []nodemetrics.Certificate {
 	if n.cfg.Certificates == nil {
 		return nil
 	}
-	var all []metricsnode.Certificate
+	var all []nodemetrics.Certificate
 	add := func(label string, certs []*x509.Certificate) {
 		for _, c := range certs {
-			all = append(all, metricsnode.Certificate{Flag: label, Subject: c.Subject.String(), Expires: c.NotAfter})
+			all = append(all, nodemetrics.Certificate{Flag: label, Subject: c.Subject.String(), Expires: c.NotAfter})
 		}
 	}
 	c := n.cfg.Certificates()

@@ -12,7 +12,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/events/broker"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/conductor"
-	metricsnode "github.com/pyro-cluster/pyro-cluster/internal/node/nodemetrics"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/nodemetrics"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/support"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 	"github.com/pyro-cluster/pyro-cluster/naming/nameserver"
@@ -41,7 +41,7 @@ func (n *Node) serveClients(ctx context.Context, group *services) error {
 	n.router = failover.NewRouter(n.names.Groups(), failover.Options{
 		SilenceTimeout: keepaliveTimeout(n.cfg.Profile), MaxCrashes: n.cfg.MaxCrashes, Proxy: n.dial, Observer: routed, Logger: n.log,
 	})
-	if err := metricsnode.NewRouter(n.metrics.registry, n.router.Clients); err != nil {
+	if err := nodemetrics.NewRouter(n.metrics.registry, n.router.Clients); err != nil {
 		return err
 	}
 	if err := n.openGateway(routed); err != nil {

@@ -49,37 +49,37 @@ func (source) ReadEvents(context.Context, string, uint64, int) ([]fsm.Event, err
 // catalog returns all metrics of a node and of programs that use the library, by name.
 var catalog = sync.OnceValues(func() (map[string]*metric, error) {
 	reg := prometheus.NewPedanticRegistry()
-	n, err := node.New(reg, func() bool { return true })
+	n, err := nodemetrics.New(reg, func() bool { return true })
 	if err != nil {
 		return nil, err
 	}
 	n.Follow(source{})
-	if _, err := node.NewEvents(reg, broker.New(broker.Options{})); err != nil {
+	if _, err := nodemetrics.NewEvents(reg, broker.New(broker.Options{})); err != nil {
 		return nil, err
 	}
 	reg.MustRegister(monitor.MemberMetrics(func() []naming.MemberStats { return []naming.MemberStats{{Group: "shop", URI: "u"}} }))
 	reg.MustRegister(monitor.NewJobMetrics(source{}.LocalView))
-	if err := node.NewReplicated(reg, func() conductor.Stats {
+	if err := nodemetrics.NewReplicated(reg, func() conductor.Stats {
 		return conductor.Stats{Objects: []conductor.Status{{Object: "bank"}}}
 	}); err != nil {
 		return nil, err
 	}
-	if err := node.NewCertificates(reg, func() []node.Certificate {
-		var all []node.Certificate
+	if err := nodemetrics.NewCertificates(reg, func() []nodemetrics.Certificate {
+		var all []nodemetrics.Certificate
 		for _, flag := range []string{"node-cert", "node-ca", "tls-cert", "tls-client-ca", "tls-ca"} {
-			all = append(all, node.Certificate{Flag: flag, Expires: time.Unix(1, 0)})
+			all = append(all, nodemetrics.Certificate{Flag: flag, Expires: time.Unix(1, 0)})
 		}
 		return all
 	}); err != nil {
 		return nil, err
 	}
-	if err := node.NewProblems(reg, func() []naming.Condition { return nil }); err != nil {
+	if err := nodemetrics.NewProblems(reg, func() []naming.Condition { return nil }); err != nil {
 		return nil, err
 	}
-	if err := node.NewRouter(reg, func() int { return 1 }); err != nil {
+	if err := nodemetrics.NewRouter(reg, func() int { return 1 }); err != nil {
 		return nil, err
 	}
-	if err := node.NewBackups(reg, time.Hour, func() int64 { return 1 }); err != nil {
+	if err := nodemetrics.NewBackups(reg, time.Hour, func() int64 { return 1 }); err != nil {
 		return nil, err
 	}
 	server, err := metrics.NewServer(reg, metrics.Options{})

@@ -11,7 +11,7 @@ import (
 // it a row for each field, in order.
 func TestSchemaDocument(t *testing.T) {
 	t.Parallel()
-	b, err := os.ReadFile("../../docs/loadtest-report.md")
+	b, err := os.ReadFile("../../../docs/loadtest-report.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -21,7 +21,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/node/backlog"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/conductor"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
-	metricsnode "github.com/pyro-cluster/pyro-cluster/internal/node/nodemetrics"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/nodemetrics"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -61,7 +61,7 @@ type Options struct {
 	// InProgress returns the offsets of the events that workers are handling, so that a long job
 	// does not count as lag.  It may be nil.
 	InProgress   func(topic, subscription string) []uint64
-	Certificates func() []metricsnode.Certificate // nil if there are none
+	Certificates func() []nodemetrics.Certificate // nil if there are none
 	Members      func() []naming.MemberStats      // returns the statistics of all members; may be nil
 	Services     func() []memberstats.Verdict     // returns the verdicts on all groups; may be nil
 	Clients      *Clients                         // the observer of the node's daemon

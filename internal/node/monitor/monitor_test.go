@@ -28,7 +28,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/deadline"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/conductor"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
-	metricsnode "github.com/pyro-cluster/pyro-cluster/internal/node/nodemetrics"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/nodemetrics"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -159,13 +159,13 @@ func TestConditions(t *testing.T) {
 	refusing := conductor.MemberStatus{Trouble: "pc_set_state: ValueError: cannot load the state as Bank: no class Account"}
 	expired := func(flag string) func(*fakeNode) {
 		return func(n *fakeNode) {
-			n.opts.Certificates = func() []metricsnode.Certificate { return []metricsnode.Certificate{{Flag: flag}} }
+			n.opts.Certificates = func() []nodemetrics.Certificate { return []nodemetrics.Certificate{{Flag: flag}} }
 		}
 	}
 	expiring := func(flag string, days time.Duration) func(*fakeNode) {
 		return func(n *fakeNode) {
-			certificates := []metricsnode.Certificate{{Flag: flag, Expires: time.Now().Add(days * 24 * time.Hour)}}
-			n.opts.Certificates = func() []metricsnode.Certificate { return certificates }
+			certificates := []nodemetrics.Certificate{{Flag: flag, Expires: time.Now().Add(days * 24 * time.Hour)}}
+			n.opts.Certificates = func() []nodemetrics.Certificate { return certificates }
 		}
 	}
 	memberExpiring := func(days time.Duration) func(*fakeNode) {

@@ -1,7 +1,7 @@
-// Package node exports the metrics of a cluster node: Raft and the registry.  The Raft metrics come
+// Package nodemetrics exports the metrics of a cluster node: Raft and the registry.  The Raft metrics come
 // from our own wrappers, because those of hashicorp/raft go to one process-wide sink and do not
 // identify the node.
-package node
+package nodemetrics
 
 import (
 	"context"

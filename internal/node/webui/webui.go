@@ -39,7 +39,7 @@ type Options struct {
 	// Traffic counts the node's calls.
 	Traffic *Traffic
 	// Certificates lists the node's certificates; nil means none.
-	Certificates func() []node.Certificate
+	Certificates func() []nodemetrics.Certificate
 	// BackupEvery is the interval of scheduled backups, and Backup returns the Unix time of the latest.
 	// A nil Backup means that there are none.
 	BackupEvery time.Duration
@@ -149,7 +149,7 @@ func (p *Page) tell() console.Facts {
 // operating system.
 const maxCertificates = 10
 
-func certificates(all []node.Certificate) []console.Certificate {
+func certificates(all []nodemetrics.Certificate) []console.Certificate {
 	list := make([]console.Certificate, 0, len(all))
 	for _, c := range all {
 		list = append(list, console.Certificate{

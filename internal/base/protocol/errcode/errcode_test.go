@@ -35,7 +35,7 @@ var pinned = []struct {
 }
 
 func TestCodesArePinned(t *testing.T) {
-	manual, err := os.ReadFile("../../../docs/node-api.md")
+	manual, err := os.ReadFile("../../../../docs/node-api.md")
 	if err != nil {
 		t.Fatal(err)
 	}

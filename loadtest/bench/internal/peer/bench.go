@@ -3,7 +3,7 @@ package peer
 import "context"
 
 // The program pyro-cluster imports this package, so it cannot be what makes its code anew.
-//go:generate go test ../../internal/cli/gen -run ^TestGolden$ -update
+//go:generate go test ../../../../internal/cli/gen -run ^TestGolden$ -update
 
 // bench is what the server of [Pyro] offers, under names that are as long as those of other
 // systems.
