@@ -11,7 +11,6 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/failover"
-	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/errcode"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/deadline"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
@@ -212,11 +211,4 @@ func (c *Client) changes(ctx context.Context, o *WatchOptions, after uint64, wai
 
 func newChange(r *protocol.ChangeRecord) Change {
 	return Change{r.Revision, time.UnixMicro(int64(r.Time * 1e6)), r.Action, r.Name, r.URI, r.Tags, r.Member, r.Reason, r.Actor}
-}
-
-// ChangeOf converts a change of the state machine to what [Client.History] returns.  It returns
-// false if the change is not about a name.
-func ChangeOf(c *fsm.Change) (Change, bool) {
-	r := protocol.RecordOf(c)
-	return newChange(&r), r.Action != ""
 }

@@ -1,6 +1,9 @@
 package nameserver
 
-import "github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
+import (
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
+)
 
 // These types are identical to those of the same names in package naming, which documents them.
 type (
@@ -17,3 +20,9 @@ type (
 	// Condition is a fault that a node has detected.
 	Condition = protocol.Condition
 )
+
+// A ChangeRecord is an entry of the registry's history, as clients receive it.
+type ChangeRecord = protocol.ChangeRecord
+
+// RecordOf describes a change of the state machine.  Its Action is empty if the change is not about a name.
+func RecordOf(c *fsm.Change) ChangeRecord { return protocol.RecordOf(c) }

@@ -12,6 +12,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/outcomes"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
 	"github.com/pyro-cluster/pyro-cluster/naming"
+	"github.com/pyro-cluster/pyro-cluster/naming/nameserver"
 )
 
 const (
@@ -42,7 +43,7 @@ type namePage struct {
 	GoObject   bool // the group's members are the replicas of a Go object
 	Unserved   bool // it is a replicated Go object without replicas
 	Offers     *offer
-	History    []naming.Change
+	History    []historyRow
 	// Forgot reports that the name is older than the registry's history.
 	Forgot bool
 	// MayRemove and MayLeave are the user's permissions.
@@ -199,8 +200,13 @@ func (x *namePage) readContract() {
 	x.Tags = tags
 }
 
+type historyRow struct {
+	nameserver.ChangeRecord
+	At time.Time
+}
+
 // history returns the latest changes of a name, the latest first.
-func history(v *fsm.View, name string) (list []naming.Change) {
+func history(v *fsm.View, name string) (list []historyRow) {
 	changes, err := v.Since(v.Oldest())
 	if err != nil {
 		return nil // the registry is of a version without a history
@@ -209,8 +215,8 @@ func history(v *fsm.View, name string) (list []naming.Change) {
 		if changes[i].Name != name {
 			continue
 		}
-		if c, ok := naming.ChangeOf(&changes[i]); ok {
-			list = append(list, c)
+		if record := nameserver.RecordOf(&changes[i]); record.Action != "" {
+			list = append(list, historyRow{record, time.Unix(0, changes[i].Time)})
 		}
 	}
 	return list
