@@ -130,10 +130,10 @@ func TestRemovalOfHiddenNamesAsks(t *testing.T) {
 		}
 	}
 	must(t, "ns", "remove", "--prefix", "open.", "--ns", ns) // nothing is hidden there, so it does not ask
+	if r := cli(t, "ns", "remove", "--prefix", "hidden.", "--ns", ns); r.code != exitFailed || !strings.Contains(r.stderr, "give --yes") {
+		t.Errorf("without an answer: got %+v", r)
+	}
 	if r := cliInput(t, "y\n", "ns", "remove", "--prefix", "hidden.", "--ns", ns); r.stdout != "removed 1 name\n" {
 		t.Errorf("confirmed: got %+v", r)
-	}
-	if r := cli(t, "ns", "remove", "--prefix", "hidden.", "--ns", ns); r.code != 0 || !strings.Contains(r.stderr, "warning") {
-		t.Errorf("in a script: got %+v", r)
 	}
 }

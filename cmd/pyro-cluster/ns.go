@@ -7,13 +7,11 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"os"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
@@ -351,11 +349,6 @@ func (rm remover) confirmRemoval(q naming.Query) error {
 	answer, err := bufio.NewReader(rm.cmd.InOrStdin()).ReadString('\n')
 	if err != nil {
 		fmt.Fprintln(rm.cmd.ErrOrStderr()) // the input ended without a newline, so finish the prompt's line
-		// Released scripts that see none of the names were never asked, and must keep working.
-		if found == 0 && answer == "" && !isTerminal(rm.cmd.InOrStdin()) {
-			fmt.Fprintln(rm.cmd.ErrOrStderr(), "warning: removing them without an answer: give --yes")
-			return nil
-		}
 	}
 	switch strings.ToLower(strings.TrimSpace(answer)) {
 	case "y", "yes":
@@ -364,16 +357,11 @@ func (rm remover) confirmRemoval(q naming.Query) error {
 	return &failure{exitFailed, errors.New("nothing removed"), "answer y, or give --yes"}
 }
 
-func isTerminal(in io.Reader) bool {
-	file, ok := in.(*os.File)
-	return ok && term.IsTerminal(int(file.Fd()))
-}
-
 // mayRemoveUnseen reports whether the ACL lets this client remove all that q selects, but not list it.
 func mayRemoveUnseen(ctx context.Context, c *naming.Client, q naming.Query) (bool, error) {
 	pattern := q.Prefix + "*" // the nodes check a regular expression as "*"
 	seesAll, _, err := c.Explain(ctx, "lookup", pattern)
-	if hasNoACL := errors.Is(err, python.AttributeError); hasNoACL { // a stock name server, or release 0.1
+	if hasNoACL := errors.Is(err, python.AttributeError); hasNoACL { // a stock name server
 		return false, nil
 	}
 	if err != nil || seesAll {
