@@ -2,17 +2,12 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
-	"os"
-	"path/filepath"
 	"strings"
 
 	"github.com/spf13/cobra"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/backups"
-	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
@@ -33,54 +28,12 @@ func fetchNames(ctx context.Context, c *naming.Client, w io.Writer) error {
 
 // fetchStates leaves out the events of the user's topics.
 func fetchStates(ctx context.Context, c *naming.Client, w io.Writer) error {
-	err := c.BackupStates(ctx, w)
-	if errors.Is(err, python.TypeError) {
-		return fetchStatesOfEarlierNode(ctx, c, w)
-	}
-	return err
-}
-
-// fetchStatesOfEarlierNode is fetchStates for a node before release 0.6, which sends all events or none.
-func fetchStatesOfEarlierNode(ctx context.Context, c *naming.Client, w io.Writer) error {
-	dir, err := os.MkdirTemp("", "pyro-backup-")
-	if err != nil {
-		return err
-	}
-	defer os.RemoveAll(dir)
-	path := filepath.Join(dir, "backup")
-	spool := func(fetch fetchBackup) error {
-		_, err := backups.Save(path, func(file io.Writer) error { return fetch(ctx, c, file) })
-		return err
-	}
-
-	// A cluster without replicated objects needs neither the transfer of all events nor the permission for it.
-	if err := spool(fetchNames); err != nil {
-		return err
-	}
-	names, err := backups.Read(path)
-	if err != nil {
-		return err
-	}
-	if !names.View.HasObjectStates() {
-		return copyFile(w, path)
-	}
-	if err := spool(fetchFull); err != nil {
-		return err
-	}
-	return backups.CopyStates(w, path)
-}
-
-func copyFile(w io.Writer, path string) error {
-	f, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	_, err = io.Copy(w, f)
-	return err
+	return c.BackupStates(ctx, w)
 }
 
 // reportMissingStates warns of the replicated objects whose state a backup lacks, and returns their names.
+//
+// Stored data: up to release 0.5, a backup without events also left out these states.
 func reportMissingStates(cmd *cobra.Command, v *fsm.View) []string {
 	objects := []string{}
 	warn := func(object, consequence string) {

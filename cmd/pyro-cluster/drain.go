@@ -69,14 +69,8 @@ func (g *globals) drain(cmd *cobra.Command, method, node string) error {
 		}
 		// The id keeps a node that has taken over the target's address from draining itself.
 		err = callAdmin(ctx, target.PyroAddress, opts, method, target.ID)
-		takesNoID := errors.Is(err, python.TypeError) // release 0.3
-		isShared := sharesAddress(nodes, target)
-		if takesNoID && !isShared {
-			err = callAdmin(ctx, target.PyroAddress, opts, method)
-		}
 		if errors.Is(err, python.PermissionError) {
-			// A local node may permit the call, and forward it to the target.  Nodes of earlier
-			// releases do not accept the target as an argument.
+			// A local node may permit the call, and forward it to the target.
 			if local := localNodes(ctx, c.Addresses()); len(local) > 0 {
 				if again := callAdmin(ctx, local[0], opts, method, target.ID); again == nil || errors.Is(again, python.ValueError) {
 					err = again
@@ -84,12 +78,10 @@ func (g *globals) drain(cmd *cobra.Command, method, node string) error {
 			}
 		}
 		switch {
-		case errors.Is(err, python.AttributeError):
-			return &failure{exitFailed, fmt.Errorf("%s runs an earlier release", node), "use its web UI"}
 		case isUnanswered(err):
 			code, hint := classifyUnreachable(err, "--secret-file", "check that it runs")
 			return &failure{code, unreachable(node, err), hint}
-		case isShared && (takesNoID || errors.Is(err, python.ValueError)):
+		case errors.Is(err, python.ValueError) && sharesAddress(nodes, target):
 			return &failure{exitFailed, fmt.Errorf("another node has the address of %s too: %w", node, err), `see "pyro-cluster status"`}
 		case err != nil:
 			return err

@@ -15,7 +15,7 @@ import (
 // warning, since the member list is useful without them.
 func memberStats(ctx context.Context, c *naming.Client, group string, warnings io.Writer) []naming.MemberStats {
 	stats, err := c.MemberStats(ctx, group)
-	if err != nil && !errors.Is(err, naming.ErrOldNodes) {
+	if err != nil && !errors.Is(err, naming.ErrOldNodes) { // a stock name server has no statistics
 		fmt.Fprintln(warnings, "The members' statistics could not be read:", oneLine(err.Error()))
 	}
 	return stats

@@ -175,7 +175,7 @@ func TestHelp(t *testing.T) {
 			t.Errorf("%v --help has other words at 80 columns", path)
 		}
 		for line := range strings.SplitSeq(strings.Replace(narrow, cmd.Example, "", 1), "\n") {
-			if columns(line) > 80 && cmd.Name() != "peer" { // package peer prints its own
+			if columns(line) > 80 {
 				t.Errorf("%v --help does not fit 80 columns: %s", path, line)
 			}
 		}

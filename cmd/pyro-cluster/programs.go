@@ -86,13 +86,7 @@ func newContract(g *globals) *cobra.Command {
 		},
 		Print: g.print, Exactly: exactly, Differ: exitStatus(exitFailed),
 	})
-	cmd.RunE = showHelp
-	cmd.Args = func(cmd *cobra.Command, args []string) error {
-		if len(args) > 0 && args[0] == "help" { // releases up to 0.8 answer this with the help
-			return nil
-		}
-		return subcommandArgs(cmd, args)
-	}
+	cmd.Args, cmd.RunE = subcommandArgs, showHelp
 	f.addHandshake(cmd.PersistentFlags())
 	return cmd
 }

@@ -182,24 +182,3 @@ func (f *Files) Load(r io.Reader, v *fsm.View) error {
 	}
 	return f.Sync()
 }
-
-// CopyTopics copies what [Held.Write] has written for a state, but only for the topics that keeps selects.
-func CopyTopics(w io.Writer, r io.Reader, v *fsm.View, keeps func(topic string) bool) error {
-	for t := range v.Topics("") {
-		target := io.Discard
-		if keeps(t.Name) {
-			target = w
-		}
-		for s := range t.Segments(0) {
-			var isPresent [1]byte
-			_, err := io.ReadFull(io.TeeReader(r, target), isPresent[:])
-			if err == nil && isPresent[0] != 0 {
-				_, err = io.CopyN(target, r, int64(s.Bytes))
-			}
-			if err != nil {
-				return fmt.Errorf("segments: copy events of topic %q: %w", t.Name, err)
-			}
-		}
-	}
-	return nil
-}

@@ -100,10 +100,6 @@ func (p Program) serveHost(cmd *cobra.Command, name, address, clientCA string, o
 	}
 	var d *core.Daemon
 	if p.HasSecret != nil && p.HasSecret() {
-		// Nodes that cannot verify secrets would make the host refuse every client.
-		if _, err := names.Identify(cmd.Context(), "", name); errors.Is(err, naming.ErrOldNodes) {
-			return fmt.Errorf("the nodes cannot authenticate the clients of a host: %w", err)
-		}
 		serving.ValidateHandshake = authn.Delegate(names, func() python.URI { return d.URI(name) })
 	}
 	if d, err = core.Listen(address, serving); err != nil {

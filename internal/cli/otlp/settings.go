@@ -104,7 +104,6 @@ func parseURL(text string) (*url.URL, error) {
 // headers returns the HTTP headers for the collector.  Its error never quotes them, since they hold
 // credentials.
 func (v variables) headers() (map[string]string, error) {
-	// The names are spelled out for the list of released variables, which is read from the source.
 	list := cmp.Or(v["OTEL_EXPORTER_OTLP_TRACES_HEADERS"], v["OTEL_EXPORTER_OTLP_HEADERS"])
 	headers := map[string]string{}
 	for pair := range strings.SplitSeq(list, ",") {

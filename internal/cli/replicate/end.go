@@ -1,7 +1,6 @@
 package replicate
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/json"
 	"errors"
@@ -97,32 +96,13 @@ func (p Program) isOfPackage(cmd *cobra.Command, name string) (bool, error) {
 	if err := json.Unmarshal([]byte(text), &status); err != nil {
 		return false, fmt.Errorf("status: %w", err)
 	}
-	if status.OfPackage == nil { // the leader runs an earlier release
-		return status.Group == name && p.hasStateOfPackage(cmd, name), nil
-	}
-	if !*status.OfPackage {
+	if status.OfPackage == nil || !*status.OfPackage {
 		return false, nil
 	}
 	if _, err := p.state(cmd, name); errors.Is(err, python.PermissionError) {
 		return false, fmt.Errorf("%s was not ended, since its state cannot be saved first: %w", name, err)
 	}
 	return true, nil
-}
-
-// hasStateOfPackage reports whether the state of an object has the format of pc.serve (docs/formats.md).
-func (p Program) hasStateOfPackage(cmd *cobra.Command, name string) bool {
-	s, err := p.state(cmd, name)
-	if err != nil || s == nil {
-		return false
-	}
-	if s.Cursor != nil { // it has tables
-		return true
-	}
-	value, _ := python.Marshal{}.ParseValue(s.State)
-	state, _ := value.([]byte)
-	line, _, hasPickle := bytes.Cut(state, []byte("\n"))
-	var header struct{ Format int }
-	return hasPickle && json.Unmarshal(line, &header) == nil && header.Format > 0
 }
 
 // warnOfSuspension warns that the object may be left suspended.  An interrupted "replicate end", as

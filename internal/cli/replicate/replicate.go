@@ -92,11 +92,7 @@ replicate again with the same NAME.  To change the mode, run it again with --mod
 			if err != nil {
 				return err
 			}
-			method := "replicate"
-			if d.Mode != "" || d.Group+d.From != "" { // an earlier release's "replicate" would ignore these fields
-				method = "define"
-			}
-			return p.status(cmd, method, args[0], string(definition))
+			return p.status(cmd, "define", args[0], string(definition))
 		},
 	}
 	cmd.Flags().StringSliceVar(&state, "state", nil, "`GET,SET`: the method that returns the state, and the method that sets it")
@@ -133,7 +129,7 @@ replicate again with the same NAME.  To change the mode, run it again with --mod
 // contracts mark the methods that may be retried at another node.  These are all except skip and the
 // methods that load a state.
 var contracts = map[string]expose.Contract{
-	"replicate": expose.Idempotent, "define": expose.Idempotent, "status": expose.ReadOnly, "list": expose.ReadOnly, "end": expose.Idempotent,
+	"define": expose.Idempotent, "status": expose.ReadOnly, "list": expose.ReadOnly, "end": expose.Idempotent,
 	"suspend": expose.Idempotent, "resume": expose.Idempotent, "state": expose.Idempotent, "save": expose.Idempotent, "leave": expose.Idempotent,
 	"read_part": expose.ReadOnly,
 }
@@ -167,9 +163,6 @@ func (p Program) callNodes(ctx context.Context, nodes []string, proxy core.Proxy
 	err := replicator.Call(ctx, method, out, args...)
 	if errors.Is(err, python.NamingError) {
 		return fmt.Errorf("%s %w", args[0], ErrUnknownObject)
-	}
-	if errors.Is(err, python.AttributeError) {
-		return fmt.Errorf("a node runs an earlier release: upgrade all nodes first (%v)", err)
 	}
 	return err
 }

@@ -43,7 +43,7 @@ func run(t *testing.T, status string, args ...string) (out string, asked [][]any
 	}
 	name := expose.Param{Name: "name"}
 	if _, err := d.Register(conductor.ObjectID, &expose.Servant{Class: "Replicator", Methods: []expose.Method{
-		{Name: "replicate", Params: []expose.Param{name, {Name: "definition"}}, Func: func(ctx context.Context, args []any) (any, error) {
+		{Name: "define", Params: []expose.Param{name, {Name: "definition"}}, Func: func(ctx context.Context, args []any) (any, error) {
 			if end, ok := ctx.Deadline(); ok && time.Until(end) < conductor.BeginTimeout/2 {
 				t.Errorf("the node has %v, want %v: members may be slow", time.Until(end), conductor.BeginTimeout)
 			}

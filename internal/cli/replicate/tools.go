@@ -54,10 +54,8 @@ func (s *savedState) writeTo(w io.Writer) error {
 
 // state returns the latest state of an object, or nil if it has never had one.
 func (p Program) state(cmd *cobra.Command, name string) (s *savedState, err error) {
-	if err = p.call(cmd, "state", &s, name); errors.Is(err, python.ValueError) { // earlier nodes refuse the second argument
-		err = p.call(cmd, "state", &s, name, true)
-	}
-	if err != nil {
+	const inParts = true // applies only to a state with tables
+	if err := p.call(cmd, "state", &s, name, inParts); err != nil {
 		return nil, err
 	}
 	if s != nil && s.Trouble != "" {
@@ -203,10 +201,7 @@ started, you need --allow-empty.`,
 		Example: "  pyro-cluster replicate resume bank",
 		Args:    p.Exactly("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if allowEmpty { // earlier nodes refuse the second argument
-				return p.status(cmd, "resume", args[0], true)
-			}
-			return p.status(cmd, "resume", args[0])
+			return p.status(cmd, "resume", args[0], allowEmpty)
 		},
 	}
 	cmd.Flags().BoolVar(&allowEmpty, "allow-empty", false, "start from the object that was passed to pc.serve, if neither the backup nor a server has the state")

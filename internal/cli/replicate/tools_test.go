@@ -21,15 +21,6 @@ func TestFlagsThatDoNotFit(t *testing.T) {
 	}
 }
 
-// The node of run has only the methods of the release that would ignore a mode.
-func TestModeAtEarlierNode(t *testing.T) {
-	t.Parallel()
-	_, asked, err := run(t, "{}", "bank", "--mode", "primary", "--state", "g,s", "PYRO:bank@h1:7000")
-	if err == nil || !strings.Contains(err.Error(), "upgrade all nodes") || len(asked) > 0 {
-		t.Errorf("asked %q, got %v, want the advice to upgrade", asked, err)
-	}
-}
-
 func TestForceKeepsExistingFile(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "bank.state")

@@ -373,7 +373,7 @@ func (b *bundle) readme(at time.Time) []byte {
 func Settings(flags *pflag.FlagSet, origin func(*pflag.Flag) string) []support.Setting {
 	var all []support.Setting
 	flags.VisitAll(func(f *pflag.Flag) {
-		if f.Name != "help" && f.Name != "show-config" {
+		if f.Name != "help" {
 			all = append(all, support.Setting{Flag: f.Name, Value: f.Value.String(), From: origin(f)})
 		}
 	})

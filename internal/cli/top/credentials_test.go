@@ -13,16 +13,13 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-func TestSecretGoesOnlyToNodes(t *testing.T) {
+func TestSecretNeverGoesToHTTPPort(t *testing.T) {
 	const ofNode = "pyro_node_ready 1\n"
 	for _, tt := range []struct {
-		name, pyroMethod, page string
-		wantSecret             bool
+		name, pyroMethod string
 	}{
-		{"a node", "metrics", ofNode, false},
-		{"an old node", "nodes", ofNode, true},
-		{"a web server beside an old node", "nodes", "<html>", false},
-		{"an exporter beside an old node", "nodes", "up 1\n", false},
+		{"a node", "metrics"},
+		{"a node whose Pyro port fails", "nodes"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			var gotSecret atomic.Bool
@@ -30,7 +27,7 @@ func TestSecretGoesOnlyToNodes(t *testing.T) {
 				if r.Header.Get("Authorization") != "" {
 					gotSecret.Store(true)
 				}
-				io.WriteString(w, tt.page)
+				io.WriteString(w, ofNode)
 			}))
 			defer web.Close()
 			node, err := core.Listen("127.0.0.1:0", core.DaemonOptions{})
@@ -46,11 +43,11 @@ func TestSecretGoesOnlyToNodes(t *testing.T) {
 
 			l := &poller{http: web.Client(), proxy: core.ProxyOptions{Handshake: "joe:secret"}}
 			_, err = l.scrape(t.Context(), server{address: web.Listener.Addr().String(), pyro: node.Addr().String()})
-			if tt.page == ofNode && err != nil {
+			if err != nil {
 				t.Error(err)
 			}
-			if gotSecret.Load() != tt.wantSecret {
-				t.Errorf("the HTTP port got the secret: %v, want %v", gotSecret.Load(), tt.wantSecret)
+			if gotSecret.Load() {
+				t.Error("the HTTP port got the secret")
 			}
 		})
 	}

@@ -2,7 +2,6 @@ package top
 
 import (
 	"cmp"
-	"errors"
 	"maps"
 	"math"
 	"slices"
@@ -88,7 +87,7 @@ func compare(before, now []looked, o options) picture {
 	methods := map[method]*counts{} // rates per second
 	for _, s := range now {
 		p.Members = append(p.Members, worstFirst(s.members)...)
-		if s.membersErr != nil && !errors.Is(s.membersErr, naming.ErrOldNodes) {
+		if s.membersErr != nil {
 			p.MembersTrouble = s.membersErr.Error()
 		}
 		row := serverRow{Name: s.name, Address: s.address, Role: s.role}

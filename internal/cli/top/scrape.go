@@ -36,7 +36,6 @@ type scraped struct {
 	opened, closed float64 // connections of clients
 	cpu, memory    float64 // seconds, bytes
 	methods        map[method]*counts
-	isNode         bool // whether they include a metric that only nodes have
 }
 
 // maxMetrics bounds the metrics of one server.
@@ -117,7 +116,6 @@ func read(families map[string]*dto.MetricFamily) *scraped {
 			add(s.of(method{label(m, "group"), passedOn}), m)
 		}
 	}
-	s.isNode = families["pyro_node_ready"] != nil
 	s.opened, s.closed = value(families, "pyro_server_connections_opened_total"), value(families, "pyro_server_connections_closed_total")
 	s.cpu, s.memory = value(families, "process_cpu_seconds_total"), value(families, "process_resident_memory_bytes")
 	return s

@@ -16,7 +16,7 @@ import (
 type requeued struct {
 	Jobs    int `json:"requeued"`
 	Earlier int `json:"requeued_earlier"`
-	Old     int `json:"need_id"`
+	Old     int `json:"need_id"` // Stored data: letters from before release 0.6 do not say whether they were requeued.
 }
 
 func (p Program) requeue() *cobra.Command {
