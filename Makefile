@@ -42,7 +42,7 @@ build: ## the binary, as bin/pyro-cluster
 
 PYTEST = $(PCLUSTER_PYTHON) -m pytest -q
 # pyproject.toml explains the markers.  The plain tests need neither faults nor anything that is not in .venv.
-PLAIN = not faults and not install and not releases and not postgres
+PLAIN = not faults and not install and not releases and not old_data and not postgres
 # These files have no plain test, and pytest cannot even import them without python/requirements-dev.txt.
 WITHOUT_DEV_PACKAGES = --ignore python/tests/releases/test_signatures.py --ignore python/tests/postgres
 # The gate tests these in a stage of their own, which keeps "make test" quick.
@@ -56,9 +56,9 @@ quick-setup:
 	@$(SIDE_BY_SIDE) build venv-test
 quick-go: quick-setup
 	scripts/in-memory.sh env $(GO) test -short $(TESTFLAGS) -p 4 $$(go list ./... | grep -v /internal/e2e | grep -vxF "$$(go list $(EXTRAS))")
-# These tests often wait for a server, so it takes four workers to keep two cores busy.
+# These tests often wait for a server, so it takes four workers to keep two cores busy.  test-stored-data has the ignored ones.
 quick-python: quick-setup
-	scripts/in-memory.sh $(PYTEST) -n 4 --dist worksteal -m '$(PLAIN) and not long' $(WITHOUT_DEV_PACKAGES)
+	scripts/in-memory.sh $(PYTEST) -n 4 --dist worksteal -m '$(PLAIN) and not long' $(WITHOUT_DEV_PACKAGES) --ignore python/tests/releases
 
 SOURCE_DIRS = $(filter-out bin/,$(wildcard */))
 
@@ -122,16 +122,12 @@ bench-peers: build venv ## the tables of docs/performance.md, beside gRPC, Ice, 
 
 ##@ Generated files
 
-.PHONY: api-update
-api-update: ## record new commands, flags, variables, routes, JSON keys and metrics for "make api"
-	go test -tags api -count=1 -timeout 20m -run TestInventory ./internal/e2e/api -update
-
 .PHONY: chart-alerts
 chart-alerts: ## copy the alerts into the nodes' chart
 	cp deploy/prometheus/alerts.yaml deploy/k8s/chart/files/
 
 .PHONY: pin-release
-pin-release: venv ## make a commit a release: record what it does and stores, and begin the next version (RELEASE=0.7 COMMIT=HEAD)
+pin-release: venv ## make a commit a release: record what it stores, and begin the next version (RELEASE=0.7 COMMIT=HEAD)
 	@$(PCLUSTER_PYTHON) scripts/pin_release.py $(RELEASE) $(COMMIT)
 
 .PHONY: screenshots

@@ -1,11 +1,13 @@
-"""Makes a commit a release, so that the tests hold all later versions to what it did and stored.
+"""Makes a commit a release, so that the tests hold all later versions to what it stored.
 
     make pin-release RELEASE=0.7 COMMIT=HEAD
 
-It adds the release to releases.txt, records its behaviour, dates it in the changelog, and begins the next version.
+It adds the release to releases.txt, records what it stores, empties the lists of intended breaks, dates it in the
+changelog, and begins the next version.
 If a step fails, mend the cause and run it again.
 """
 
+import itertools
 import re
 import subprocess
 import sys
@@ -15,7 +17,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[1]
 RELEASES = ROOT / "releases.txt"
 CHANGELOG = ROOT / "CHANGELOG.md"
-CITED_PAGES = ROOT / "internal/repocheck/testdata/cited_pages.txt"
+BREAKS = [ROOT / "internal/e2e/api/breaks", ROOT / "python/tests/releases/breaks"]
 REPORTS = ROOT / "internal/loadtest/report/testdata/releases"
 # TestOneVersion in internal/repocheck checks that these agree.
 FILES_WITH_VERSION = ["internal/base/protocol/versions/product.go", "python/pyro_cluster/__init__.py", "Containerfile"]
@@ -83,23 +85,20 @@ def add_to_list(release: Release) -> None:
     RELEASES.write_text(text + line)
 
 
-def record_behaviour(release: Release) -> None:
+def record_data(release: Release) -> None:
     # The load test comes first, because it fails on a busy machine.
     built = output("scripts/release.sh", release.version)
     run(f"{built}/pyro-cluster", *LOAD_TEST.split(), "--json", f"{release.commit}.json", cwd=REPORTS)
     run(sys.executable, "internal/e2e/releases/testdata/make.py", release.commit)
     run(sys.executable, "python/tests/releases/record.py", release.version)
-    run("go", "test", "-tags=api", "-count=1", "-run=TestInventory", "./internal/e2e/api", "-record", release.commit)
-    run("make", "api-update")
 
 
-def record_cited_pages(release: Release) -> None:
-    """Add the pages of the manual to which the release's messages, docstrings and manifests refer."""
-    citation = r"docs/[a-z0-9-]+\.md(#[a-z0-9-]+)?"
-    shipped = ["*.go", "*.py", "*.h", "*.yaml", ":!*_test.go", ":!python/tests", ":!internal/e2e", ":!scripts"]
-    cited = output("git", "grep", "-h", "--only-matching", "-E", citation, release.commit, "--", *shipped)
-    pages = {*CITED_PAGES.read_text().split(), *cited.split()}
-    CITED_PAGES.write_text("\n".join(sorted(pages)) + "\n")
+def empty_lists_of_breaks() -> None:
+    """Keep only the heading of each list, since the checks now start from the new release."""
+    for folder in BREAKS:
+        for file in folder.glob("*.txt"):
+            heading = itertools.takewhile(lambda line: line.startswith("#"), file.read_text().splitlines(keepends=True))
+            file.write_text("".join(heading))
 
 
 def begin_next_version(release: Release) -> None:
@@ -114,8 +113,8 @@ def begin_next_version(release: Release) -> None:
 def main(version: str, revision: str) -> None:
     release = describe(version, revision)
     add_to_list(release)
-    record_behaviour(release)
-    record_cited_pages(release)
+    record_data(release)
+    empty_lists_of_breaks()
     # This comes last, because a release that has its date in the changelog is never recorded again.
     begin_next_version(release)
     print(f"pin-release: {release.commit} is release {version}. Run .ci/run, and commit the changed and the new files.")

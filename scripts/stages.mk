@@ -5,7 +5,6 @@ VALUES ?= 5000
 SOAK_PROGRAM ?= $(CURDIR)/bin/pyro-cluster
 SEED ?= 0
 PROFILE ?= lan
-RELEASES ?= all
 # Runs a command as root of namespaces of its own, which needs no root.
 NAMESPACE := unshare --map-root-user --mount
 
@@ -30,12 +29,12 @@ chromium:
 
 ##@ Slower tests: the stages of .ci/run and of "make before-release"
 
-STAGES = test-race test-long test-faults test-power test-stopping test-multiplex test-gray test-events test-security test-liveness test-proxy test-stalls api released-guides test-upgrade test-million \
+STAGES = test-race test-long test-faults test-power test-stopping test-multiplex test-gray test-events test-security test-liveness test-proxy test-stalls released-guides test-old-data test-million \
   test-modes test-slow-path test-pythons test-applications test-postgres test-examples test-suites test-java test-page \
   test-localhost6 test-machines test-tools test-install test-deb lint-workflows cross test-macos test-windows
 
 .PHONY: before-release
-before-release: ## all that .ci/run leaves out, one stage after the other (STAGES='test-faults api')
+before-release: ## all that .ci/run leaves out, one stage after the other (STAGES='test-faults cross')
 	@.ci/run --keep-going $(STAGES)
 
 .PHONY: test-extras
@@ -189,48 +188,31 @@ test-tools: cc venv ## the release tools, the Kubernetes manifests and the bench
 test-install: venv ## the README's Python quick start in new venvs, installed from a wheel and from git
 	$(PYTEST) -m install
 
-.PHONY: test-stored-data
-test-stored-data: venv ## what each release has stored opens whole: data directories, backups, states and jobs
+.PHONY: test-stored-data test-old-data
+test-stored-data: build venv ## what each release has stored opens whole: data directories, backups, states, jobs and typed calls
 	scripts/in-memory.sh env $(GO) test $(TESTFLAGS) -timeout 20m ./internal/e2e/releases
-
-# With RELEASES=last, "api" and "test-upgrade" leave out what needs a build of an earlier release.
-# Go's subtests are named after the commit of a release, and Python's parameters after its version.
-ifeq ($(RELEASES),last)
-LAST_RELEASE := $(shell awk '/^[0-9]/ { print $$1 }' releases.txt | tail -n 1)
-EARLIER_COMMITS := $(shell awk '/^[0-9]/ { print $$2 }' releases.txt | sed '$$d' | paste -sd '|' -)
-GO_RELEASES = -skip '/^($(EARLIER_COMMITS))$$'
-PYTHON_RELEASES = -k '$(LAST_RELEASE)'
-UPGRADE_TESTS = TestUpgrade(Rolling|GoReplicas)
-else ifeq ($(RELEASES),all)
-UPGRADE_TESTS = TestUpgrade
-else
-$(error RELEASES is "$(RELEASES)": want all or last)
-endif
+	scripts/in-memory.sh $(PYTEST) -n 2 -m '$(PLAIN)' python/tests/releases
+test-old-data: build venv ## builds every release, lets it store many kinds of Python state, and opens them, needs the history of git
+	scripts/in-memory.sh $(PYTEST) -n 3 -m old_data python/tests/releases
 
 .PHONY: test-last-release
-test-last-release: ## "api" and "test-upgrade" against the last release alone, and that release's quick Python tests
+test-last-release: ## "api" and "test-upgrade", if the clone has the history of git
 	@if [ "$$(git rev-parse --is-shallow-repository)" = false ]; then \
-	  $(MAKE) released-tests api test-upgrade RELEASES=last; \
+	  $(MAKE) api test-upgrade; \
 	else \
 	  echo 'NOT TESTED: the programs of the last release, since this clone lacks the history'; \
-	  $(MAKE) api-go; \
 	fi
 
-RELEASED_PYTEST = scripts/in-memory.sh $(PCLUSTER_PYTHON) python/tests/releases/run_released.py
-
-.PHONY: test-released released-tests released-guides
-test-released: released-tests released-guides ## the last release's own quick Python tests and guide programs, with today's package and nodes
-released-tests: build venv
-	$(RELEASED_PYTEST) -n 3 -m '$(PLAIN)'
-released-guides: build venv
-	$(RELEASED_PYTEST) -n 2 python/tests/guides
+.PHONY: released-guides
+released-guides: build venv ## the guide programs and the tutorial of the last release, with today's package and nodes
+	scripts/in-memory.sh $(PCLUSTER_PYTHON) python/tests/releases/run_guides.py
 
 .PHONY: api api-go api-python
-api: api-go api-python ## programs of each release keep working: the Go and Python APIs, the releases' examples and clients, commands, flags, routes, JSON, metrics
+api: api-go api-python ## what breaks programs of the last release: its Go and Python APIs, examples, clients and servers
 api-go:
-	go test -tags api -count=1 -v -timeout 20m $(GO_RELEASES) ./internal/e2e/api
+	go test -tags api -count=1 -v -timeout 20m ./internal/e2e/api
 api-python: build venv
-	scripts/in-memory.sh $(PYTEST) -n 3 -m releases $(PYTHON_RELEASES)
+	scripts/in-memory.sh $(PYTEST) -n 3 -m releases python/tests/releases
 
 .PHONY: test-applications
 test-applications: ## the applications of examples/README.md, while parts of them are killed, seven minutes
@@ -264,8 +246,8 @@ test-million: ## a node loads a million names, is killed, and lists them in boun
 	go test -tags million -count=1 -timeout 5m -v -run TestMillionNames ./internal/e2e/chaos
 
 .PHONY: test-upgrade
-test-upgrade: ## clusters of the releases are upgraded while clients write, needs the history of git
-	scripts/in-memory.sh go test -tags upgrade -count=1 -timeout 20m -v -run '$(UPGRADE_TESTS)' $(GO_RELEASES) ./internal/e2e/chaos
+test-upgrade: ## a cluster of the last release is upgraded while clients write, needs the history of git
+	scripts/in-memory.sh go test -tags upgrade -count=1 -timeout 20m -v -run TestUpgrade ./internal/e2e/chaos
 
 .PHONY: test-machines
 test-machines: venv ## what happens between machines with addresses and hosts files of their own, Linux with iproute2 and nftables

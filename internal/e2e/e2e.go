@@ -7,7 +7,7 @@
 //	chaos          nodes and servers that are killed and paused     make test-faults, make chaos
 //	agents         mobile agents whose hosts are killed and paused  make test-faults
 //	releases       data that the releases have stored               make test-stored-data
-//	api            programs that were written against the releases  make api
+//	api            programs written against the last release        make api
 //	machines       hosts with addresses of their own                make test-machines
 //	pyro5examples  Pyro5's own examples                             make test-examples
 //	packages       Python packages that use Pyro                    make test-packages

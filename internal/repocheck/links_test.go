@@ -50,18 +50,6 @@ func TestCitations(t *testing.T) {
 	}
 }
 
-// TestReleasedAddresses keeps the pages that the help texts, errors, alerts and docstrings of a release cite.
-// "make pin-release" lists them.
-func TestReleasedAddresses(t *testing.T) {
-	t.Parallel()
-	cited := readPage(t, "internal/repocheck/testdata/cited_pages.txt")
-	for page := range strings.FieldsSeq(cited) {
-		if err := follow(t, "README.md", page); err != nil {
-			t.Errorf("a release cites this page: %v", err)
-		}
-	}
-}
-
 // TestIndex checks that docs/README.md links to every page beside it.
 func TestIndex(t *testing.T) {
 	t.Parallel()

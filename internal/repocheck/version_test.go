@@ -33,7 +33,6 @@ func TestReleasesArePinned(t *testing.T) {
 			t.Errorf("CHANGELOG.md lacks the heading %q", heading)
 		}
 		for _, record := range []string{
-			"internal/e2e/api/testdata/%s.txt",
 			"internal/e2e/releases/testdata/%s.json",
 			"internal/e2e/releases/testdata/%s.tar.gz",
 			"internal/loadtest/report/testdata/releases/%s.json",

@@ -33,10 +33,7 @@ hypothesis.settings.load_profile("repeatable")
 
 def pytest_addoption(parser, pluginmanager):
     pluginmanager.import_plugin("stack_timer")
-    # --general-way is the deprecated name of release 0.6.
-    parser.addoption(
-        "--slow-path", "--general-way", action="store_true", help="make and serve all calls without the fast paths"
-    )
+    parser.addoption("--slow-path", action="store_true", help="make and serve all calls without the fast paths")
 
 
 def pytest_runtest_setup(item):

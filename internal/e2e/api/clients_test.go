@@ -4,6 +4,7 @@ package api
 
 import (
 	"bytes"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -13,34 +14,33 @@ import (
 	released "github.com/pyro-cluster/pyro-cluster/internal/e2e/releases"
 )
 
-// TestReleasedClients runs the script with the program of each release against today's node.  The
-// exit codes and JSON keys are those that it had with its own node.
+// TestReleasedClients runs the script with the program of the last release against today's node.  The
+// exit codes and JSON keys are those that it has with its own node.
 func TestReleasedClients(t *testing.T) {
-	needHistory(t)
-	for i, commit := range releases {
-		t.Run(commit, func(t *testing.T) {
-			known, except := listed(t, releases[:i+1]...), listed(t, "except")
-			today, old := newSession(t, e2e.Program(t)), newSession(t, released.Program(t, commit))
-			uri, stop := today.startNode(nodeFlags("node")...)
-			defer stop()
-			remote := slices.DeleteFunc(slices.Clone(script), func(line string) bool { return !strings.HasSuffix(line, " --ns $NS") })
-			old.runScript(remote, known, uri)
-			for _, missing := range known.without(old.found) {
-				if slices.ContainsFunc(releases[:i], func(earlier string) bool { return except[earlier+" "+missing] }) {
-					continue
-				}
-				for _, line := range remote {
-					line = strings.TrimSuffix(line, " --ns $NS")
-					if strings.HasSuffix(missing, " from "+line) || strings.HasPrefix(missing, "output "+strings.TrimSuffix(line, " -o json")+": ") {
-						t.Errorf("missing with today's node: %s", missing)
-					}
-				}
-			}
-			if known["command backup save"] {
-				checkBackups(t, today, old, uri.Location())
-			}
-		})
+	program := released.Program(t, lastRelease(t))
+	want := seenWithOwnNode(t, program)
+	// Some keys depend on timing, so only those count that every round shows.
+	for range 2 {
+		again := seenWithOwnNode(t, program)
+		maps.DeleteFunc(want, func(line string, _ bool) bool { return !again[line] })
 	}
+
+	today, old := newSession(t, e2e.Program(t)), newSession(t, program)
+	uri, stop := today.startNode(nodeFlags("node")...)
+	defer stop()
+	old.runScript(uri)
+	missing := slices.DeleteFunc(slices.Sorted(maps.Keys(want)), func(line string) bool { return old.seen[line] })
+	checkBreaks(t, "breaks/clients.txt", missing)
+	checkBackups(t, today, old, uri.Location())
+}
+
+// seenWithOwnNode returns what the script shows if the client and the node are the same program.
+func seenWithOwnNode(t *testing.T, program string) map[string]bool {
+	s := newSession(t, program)
+	uri, stop := s.startNode(nodeFlags("node")...)
+	defer stop()
+	s.runScript(uri)
+	return s.seen
 }
 
 // checkBackups checks that a released client exports all names, and that its backups restore whole.

@@ -3,7 +3,6 @@
 package api
 
 import (
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -12,67 +11,69 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 )
 
-// TestLibrary allows no incompatible change of an importable package.
+// supported lists the packages that docs/upgrading.md promises, and the single names of other
+// packages that package server exposes.
+var supported = strings.Fields(`
+	acl agents agents/agent core core/auth core/certs core/container core/expose core/python
+	events failover gateway metrics naming replica server server/servertest tracing
+	cluster.Profile cluster.LogStore cluster.ErrDamaged cluster.ErrNewerVersion
+`)
+
+// TestLibrary finds the incompatible changes of the supported API.
 func TestLibrary(t *testing.T) {
-	needHistory(t)
 	apidiff := filepath.Join(t.TempDir(), "apidiff.exe")
 	run(t, "testdata/apidiff", "go", "build", "-o", apidiff)
-	except := lines(read(t, "testdata/except.txt"))
-	for _, commit := range releases {
-		t.Run(commit, func(t *testing.T) {
-			for _, change := range lines(run(t, ".", apidiff, checkOut(t, commit), e2e.Path("."))) {
-				change = commit + " " + strings.ReplaceAll(change, module+"/", "")
-				// This constant means "the newest log format of this version", so it has to change.
-				isNewFormat := strings.Contains(change, " ./fsm.Format: value changed ")
-				if !isNewFormat && !slices.Contains(except, change) {
-					t.Error(change)
-				}
-			}
-		})
+	compare := func(t *testing.T, before, after string, api ...string) []string {
+		report := run(t, ".", apidiff, append([]string{before, after}, api...)...)
+		return lines(strings.ReplaceAll(report, module+"/", ""))
 	}
-	// A check that follows aliases must still see what is wrong behind them.
-	t.Run("moved types", func(t *testing.T) {
-		makeModule := func(files map[string]string) string {
-			dir := t.TempDir()
-			write(t, filepath.Join(dir, "go.mod"), "module m\ngo 1.26\n")
-			for name, text := range files {
-				write(t, filepath.Join(dir, name, "x.go"), "package "+name+"\n"+text)
-			}
-			return dir
-		}
-		before := makeModule(map[string]string{"a": "type T struct{ Kept, Lost int }\nfunc (*T) Gone() {}\nfunc New(...T) *T { return nil }\nfunc Get() T { return T{} }"})
-		after := makeModule(map[string]string{
-			"a": "import \"m/b\"\ntype T = b.U\nfunc New(...b.U) *T { return nil }\nfunc Get() b.V { return b.V{} }",
-			"b": "type U struct{ Kept int }\ntype V struct{}",
+
+	t.Run("last release", func(t *testing.T) {
+		before := t.TempDir()
+		extract(t, before, lastRelease(t))
+		checkBreaks(t, "breaks/library.txt", compare(t, before, e2e.Path("."), supported...))
+	})
+
+	t.Run("what counts as a break", func(t *testing.T) {
+		before := makeModule(t, map[string]string{
+			"moved": "type T struct{ Kept, Lost int }\nfunc (*T) Gone() {}\nfunc New(...T) *T { return nil }\nfunc Get() T { return T{} }",
+			"old": "// Deprecated: no.\nfunc F() {}\n// Deprecated: no.\nconst (\nA = 1\n)\nconst B = 2\n" +
+				"type T struct {\n// Deprecated: no.\nX int\nY int }\n// Deprecated: no.\nfunc (*T) M() {}",
+			"part":  "type Mode int\nconst Fast Mode = 1\nfunc Other() {}\ntype Entry struct{ Lost int }",
+			"alias": "import \"m/part\"\ntype Entry = part.Entry",
+			"gone":  "",
 		})
-		got := lines(run(t, ".", apidiff, before, after))
-		want := []string{"./a.(*T).Gone: removed", "./a.Get: changed from func() T to func() m/b.V", "./a.T.Lost: removed"}
+		after := makeModule(t, map[string]string{
+			"moved": "import \"m/b\"\ntype T = b.U\nfunc New(...b.U) *T { return nil }\nfunc Get() b.V { return b.V{} }",
+			"b":     "type U struct{ Kept int }\ntype V struct{}",
+			"old":   "type T struct{}",
+			"part":  "type Mode int\ntype Entry struct{}",
+			"alias": "import \"m/part\"\ntype Entry = part.Entry",
+		})
+		got := compare(t, before, after, "moved", "old", "part.Mode", "alias", "gone")
+		want := []string{
+			"./alias.Entry.Lost: removed",
+			"./moved.(*T).Gone: removed",
+			"./moved.Get: changed from func() T to func() m/b.V",
+			"./moved.T.Lost: removed",
+			"./old.B: removed",
+			"./old.T.Y: removed",
+			"./part.Fast: removed",
+			"package gone: removed",
+		}
 		if !slices.Equal(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	})
 }
 
-// TestExamples compiles the examples of each release, unchanged, against today's library.
-func TestExamples(t *testing.T) {
-	needHistory(t)
-	for _, commit := range releases {
-		t.Run(commit, func(t *testing.T) {
-			dir := t.TempDir()
-			entries, err := os.ReadDir(e2e.Path("."))
-			check(t, err)
-			for _, e := range entries {
-				switch name := e.Name(); {
-				case name == "go.mod" || name == "go.sum":
-					write(t, filepath.Join(dir, name), read(t, e2e.Path(name)))
-				case e.IsDir() && name[0] != '.' && name != "bin" && name != "examples":
-					check(t, os.CopyFS(filepath.Join(dir, name), os.DirFS(e2e.Path(name))))
-				}
-			}
-			extract(t, dir, commit, "examples")
-			// This compiles the packages as "go build" does, but links no programs, which would take most of the time.
-			compiled := lines(run(t, dir, "go", "list", "-export", "./examples/..."))
-			t.Logf("%d packages compile", len(compiled))
-		})
+// makeModule returns the directory of a module m that has a package for each source.
+func makeModule(t *testing.T, sources map[string]string) string {
+	t.Helper()
+	dir := t.TempDir()
+	write(t, filepath.Join(dir, "go.mod"), "module m\ngo 1.26\n")
+	for name, text := range sources {
+		write(t, filepath.Join(dir, name, "x.go"), "package "+name+"\n"+text)
 	}
+	return dir
 }

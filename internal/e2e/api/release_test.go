@@ -19,10 +19,37 @@ import (
 
 const module = "github.com/pyro-cluster/pyro-cluster"
 
-// releases are commits, the oldest first.
-var releases = released.Commits()
+// lastRelease returns the commit of the last release.  It skips the test in a shallow clone that
+// lacks the commit.  Any other reason for its absence is a failure.
+func lastRelease(t *testing.T) string {
+	t.Helper()
+	all := released.All()
+	commit := all[len(all)-1].Commit
+	if exec.Command("git", "-C", e2e.Path("."), "cat-file", "-e", commit+"^{commit}").Run() == nil {
+		return commit
+	}
+	if _, err := os.Stat(e2e.Path(".git")); err == nil && strings.TrimSpace(run(t, e2e.Path("."), "git", "rev-parse", "--is-shallow-repository")) == "false" {
+		t.Fatalf("release %s is not in the history", commit)
+	}
+	t.Skipf("NOT TESTED: %s, since this clone lacks release %s: run git fetch --unshallow", t.Name(), commit)
+	return ""
+}
 
-var firstRelease = releases[0]
+// checkBreaks fails unless the breaks that a test has found are exactly those that a file lists.
+func checkBreaks(t *testing.T, list string, found []string) {
+	t.Helper()
+	intended := lines(read(t, list))
+	for _, line := range found {
+		if !slices.Contains(intended, line) {
+			t.Errorf("if this break is intended, add it to %s, and its upgrade step to the changelog:\n%s", list, line)
+		}
+	}
+	for _, line := range intended {
+		if !slices.Contains(found, line) {
+			t.Errorf("this is no longer a break, so remove it from %s:\n%s", list, line)
+		}
+	}
+}
 
 // run returns the output of a tool.  Go builds with the settings of "make build", to share its
 // compiled packages, and without the workspace, as for those who import the module.
@@ -38,21 +65,6 @@ func run(t *testing.T, dir, tool string, args ...string) string {
 		t.Fatalf("%s %s: %v\n%s%s", tool, strings.Join(args, " "), err, out, &stderr)
 	}
 	return string(out)
-}
-
-// needHistory skips the test in a clone that lacks the releases.  Any other reason for their absence
-// is a failure.
-func needHistory(t *testing.T) {
-	t.Helper()
-	for _, commit := range releases {
-		if exec.Command("git", "-C", e2e.Path("."), "cat-file", "-e", commit+"^{commit}").Run() == nil {
-			continue
-		}
-		if _, err := os.Stat(e2e.Path(".git")); err == nil && strings.TrimSpace(run(t, e2e.Path("."), "git", "rev-parse", "--is-shallow-repository")) == "false" {
-			t.Fatalf("release %s is not in the history", commit)
-		}
-		t.Skipf("NOT TESTED: %s, since this clone lacks release %s: run git fetch --unshallow", t.Name(), commit)
-	}
 }
 
 // extract writes files of a release into dir; all of them if no paths are given.
@@ -71,22 +83,6 @@ func extract(t *testing.T, dir, commit string, paths ...string) {
 			write(t, filepath.Join(dir, h.Name), string(data))
 		}
 	}
-}
-
-// checkOut returns a directory with the main module of a release.
-func checkOut(t *testing.T, commit string) string {
-	t.Helper()
-	dir := t.TempDir()
-	extract(t, dir, commit)
-	if commit == firstRelease {
-		// Its go.mod also has what the development tools need, which is much to download and to
-		// compile.  The next release gave them modules of their own.
-		extract(t, dir, releases[1], "go.mod", "go.sum")
-		for _, tool := range []string{"deploy", "internal/mkimage", "loadtest/bench"} {
-			check(t, os.RemoveAll(filepath.Join(dir, tool)))
-		}
-	}
-	return dir
 }
 
 func check(t *testing.T, err error) {

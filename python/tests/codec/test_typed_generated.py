@@ -1,7 +1,7 @@
 """A generated value arrives equal and with its class, or somebody gets an error that names its path.
 
 Every hint that pydantic takes is served, and none of these values is reported as changed. test_typed_oracles.py has the
-values that pydantic converts, and releases/test_generated_calls.py the comparison with the released packages.
+values that pydantic converts.
 
 PCLUSTER_TEST_HINTS sets the number of hints, and PCLUSTER_TEST_SEED their seed.
 """

@@ -1,6 +1,6 @@
 """The second and third rule of typed calls: a hint means what it means to pydantic, and a change is reported.
 
-releases/test_generated_calls.py sends the same cases through the released packages, for the first rule.
+releases/test_recorded_calls.py checks the first rule.
 """
 
 import contextlib

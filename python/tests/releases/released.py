@@ -1,13 +1,10 @@
-"""The releases that the Python package is tested with, each named by its version.
-
-"make api RELEASES=last" selects the tests that have the last release as a parameter.
-"""
+"""The releases that the Python package is tested with, each named by its version."""
 
 import functools
 import json
 import os
 import subprocess
-import time
+import sys
 from pathlib import Path
 
 import pytest
@@ -33,6 +30,23 @@ def _since(first):
 COMMITS = _read_commits()
 PACKAGES = _since("0.3")  # the releases that have the package
 RECORDED = _since("0.4")  # those whose typed calls and states record.py has recorded
+LAST = PACKAGES[-1]
+
+
+def case(release, *more):
+    """Return the parameters of a test of old data. Those of the last release also run in the gate."""
+    return pytest.param(release, *more, marks=[pytest.mark.releases] if release == LAST else [])
+
+
+def wrong_breaks(name, found):
+    """Return a message for each difference between the breaks that a check has found and those in its list."""
+    path = Path(__file__).with_name("breaks") / name
+    intended = {line for line in path.read_text().splitlines() if line and not line.startswith("#")}
+    where = path.relative_to(ROOT)
+    advice = f"if this break is intended, add it to {where}, and its upgrade step to the changelog"
+    unlisted = [f"{advice}:\n{line}" for line in sorted(set(found) - intended)]
+    stale = [f"this is no longer a break, so remove it from {where}:\n{line}" for line in sorted(intended - set(found))]
+    return unlisted + stale
 
 
 @functools.cache
@@ -73,11 +87,7 @@ def environment(cluster, version):
     return with_package(version) | {"PCLUSTER_NS": cluster.address}
 
 
-def await_member(nodes, uri, holds):
-    deadline = time.monotonic() + BOUND
-    while True:
-        members = json.loads(nodes.run("replicate", "status", "bank", "--output", "json"))["members"]
-        if any(member["uri"] == uri and holds(member) for member in members):
-            return
-        assert time.monotonic() < deadline, members
-        time.sleep(0.05)
+def run_in(version, nodes, source):
+    """Run statements as a client with the package of a version. They find its connection in ``cluster``."""
+    connect = f"import pyro_cluster\ncluster = pyro_cluster.connect(timeout={BOUND})\n"
+    subprocess.run([sys.executable, "-c", connect + source], env=environment(nodes, version), check=True)

@@ -1,20 +1,18 @@
-"""Ends and backups without events, with the servers, nodes and commands of the releases."""
+"""A backup without events of release 0.5, which lacks the states of replicated objects."""
 
 import contextlib
-import json
 import logging
 import os
-import signal
 import subprocess
 import sys
 import time
 
 import pyro_cluster as pc
 import pytest
-from released import TODAY, cluster_of, environment, program
+from released import TODAY, cluster_of, environment, program, run_in
 from waiting import wait_until
 
-pytestmark = pytest.mark.releases
+pytestmark = pytest.mark.old_data
 
 BOUND = 120
 
@@ -54,54 +52,12 @@ def restore(nodes, backup, version):
     return restored.stderr
 
 
-@pytest.mark.parametrize(("version", "misses_the_end"), [("0.4", False), ("0.5", True)])
-def test_released_server_does_not_create_an_ended_object(tmp_path, version, misses_the_end):
-    with (
-        cluster_of(TODAY) as nodes,
-        pc.connect(nodes.address, timeout=BOUND) as cluster,
-        serving(nodes, version, tmp_path / "old", ttl=3 if misses_the_end else 15) as old,
-    ):
-        assert cluster.proxy("bank").deposit() == 1
-        refused = run(version, nodes, "replicate", "end", "bank")  # it would save no file
-        assert refused.returncode and "--force" in refused.stderr
-        if misses_the_end:
-            old.send_signal(signal.SIGSTOP)
-            wait_until(lambda: "PYRO:" not in nodes.run("replicate", "status", "bank"))
-        nodes.run("replicate", "end", "bank", "--file", str(tmp_path / "state"))
-        old.send_signal(signal.SIGCONT)
-        wait_until(lambda: "bank was ended" in (tmp_path / "old").read_text())
-        assert "bank" not in nodes.run("replicate", "list")
-        with serving(nodes, version, tmp_path / "new"):
-            assert cluster.proxy("bank").deposit() == 1
-
-
-def test_released_node_gives_states_to_the_commands_of_today(tmp_path):
-    backup = tmp_path / "backup"
-    with cluster_of("0.5") as nodes, pc.connect(nodes.address, timeout=BOUND) as cluster:
-        cluster.create_topic("orders")
-        cluster.publish("orders", "lost")
-        assert run(TODAY, nodes, "backup", "save", backup, "--no-events").returncode == 0  # it has no object yet
-        with serving(nodes, TODAY, tmp_path / "first", ttl=3):
-            assert cluster.proxy("bank").deposit() == 1
-            assert run(TODAY, nodes, "backup", "save", backup, "--no-events").returncode == 0
-        inspected = json.loads(run(TODAY, nodes, "backup", "inspect", backup, "-o", "json").stdout)
-        assert (inspected["has_events"], inspected["without_state"]) == (False, [])
-
-        restore(nodes, backup, "0.5")
-        assert nodes.run("events", "replay", "orders") == ""
-        nodes.run("replicate", "resume", "bank")
-        with serving(nodes, TODAY, tmp_path / "second"):
-            assert cluster.proxy("bank").deposit() == 2
-            assert run(TODAY, nodes, "replicate", "end", "bank", "--file", tmp_path / "state").returncode == 0
-            assert b"balance" in (tmp_path / "state").read_bytes()
-
-
 def test_backup_of_a_release_starts_empty_only_if_allowed(tmp_path):
     backup = tmp_path / "backup"
+    with cluster_of("0.5") as nodes, serving(nodes, "0.5", tmp_path / "first", ttl=3):
+        run_in("0.5", nodes, "assert cluster.proxy('bank').deposit() == 1")
+        assert run("0.5", nodes, "backup", "save", backup, "--no-events").returncode == 0
     with cluster_of(TODAY) as nodes, pc.connect(nodes.address, timeout=BOUND) as cluster:
-        with serving(nodes, TODAY, tmp_path / "first", ttl=3):
-            assert cluster.proxy("bank").deposit() == 1
-            assert run("0.5", nodes, "backup", "save", backup, "--no-events").returncode == 0
         assert "It lacks the state of bank" in nodes.run("backup", "inspect", str(backup))
         assert "lacks the state of the replicated object bank" in restore(nodes, backup, TODAY)
         assert "lacks its state" in nodes.run("replicate", "status", "bank")

@@ -7,12 +7,12 @@ import sys
 
 import pytest
 from class_versions import KINDS, Server, Version, first_state, new_record, upgrades, values
-from released import RECORDED, with_package
+from released import RECORDED, case, with_package
 from upgrade_outcomes import check_values
 
-pytestmark = pytest.mark.releases
+pytestmark = pytest.mark.old_data
 
-each_release = pytest.mark.parametrize("release", RECORDED)
+each_release = pytest.mark.parametrize("release", [case(release) for release in RECORDED])
 each_mapping = pytest.mark.parametrize("mapping", ["dict", "table"])
 
 

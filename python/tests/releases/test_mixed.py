@@ -1,7 +1,7 @@
-"""Released and present clients, servers and nodes work together, and values arrive as they did.
+"""Clients, servers and nodes of the last release work together with today's, and values arrive as they did.
 
-values.json is what the first release of the package does by itself. After adding a value to
-application.py, record it by running this file as a program.
+values.json is what the last release does by itself. After adding a value to application.py, record it by running this
+file as a program.
 """
 
 import contextlib
@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pyro_cluster as pc
 import pytest
-from released import PACKAGES, RECORDED, TODAY, cluster_of, environment, recorded_calls
+from released import LAST, TODAY, cluster_of, environment, recorded_calls
 
 pytestmark = pytest.mark.releases
 
@@ -23,7 +23,7 @@ TYPED_APPLICATION = [sys.executable, Path(__file__).with_name("typed_calls.py")]
 RECORD = Path(__file__).with_name("values.json")
 COORDINATED = ["PYRO:thing@127.0.0.1:1", "registered", "removed", "joe", None]
 EVENT = repr({"raw": b"\xff", "sizes": [1, 2.5]})
-MIXES = sorted({mix for release in PACKAGES for mix in itertools.product([release, TODAY], repeat=3) if TODAY in mix})
+MIXES = [mix for mix in itertools.product([LAST, TODAY], repeat=3) if TODAY in mix]
 
 
 def run(cluster, version, *args, application=APPLICATION):
@@ -58,11 +58,10 @@ def test_versions_work_together(client, server, nodes):
         assert run(cluster, server, "consume") == EVENT
 
 
-@pytest.mark.parametrize("release", RECORDED)
 @pytest.mark.parametrize("released_end", ["client", "server"])
-def test_typed_calls_between_versions(release, released_end):
-    client, server = (release, TODAY) if released_end == "client" else (TODAY, release)
-    recorded = recorded_calls(release, "fast")
+def test_typed_calls_between_versions(released_end):
+    client, server = (LAST, TODAY) if released_end == "client" else (TODAY, LAST)
+    recorded = recorded_calls(LAST, "fast")
     want = {case: {"argument": call["argument"], "result": call["result"]} for case, call in recorded.items()}
     with cluster_of(TODAY) as cluster, serving(cluster, server, TYPED_APPLICATION):
         for target in "group", "replicated":
@@ -88,10 +87,9 @@ else:
 """
 
 
-@pytest.mark.parametrize("release", RECORDED)
 @pytest.mark.parametrize("released_end", ["client", "server"])
-def test_large_arrays_between_versions(release, released_end):
-    client, server = (release, TODAY) if released_end == "client" else (TODAY, release)
+def test_large_arrays_between_versions(released_end):
+    client, server = (LAST, TODAY) if released_end == "client" else (TODAY, LAST)
     application = [sys.executable, "-c", LARGE_ARRAYS]
     with cluster_of(TODAY) as cluster, serving(cluster, server, application):
         for target in "group", "replicated":
@@ -108,8 +106,7 @@ except pc.NotExecuted:
 """
 
 
-@pytest.mark.parametrize("release", ["0.9"])
-def test_streams_of_a_released_client_obey_the_limits_of_methods(release):
+def test_streams_of_a_released_client_obey_the_limits_of_methods():
     class Model:
         def __init__(self, places):
             self.places = places
@@ -121,7 +118,7 @@ def test_streams_of_a_released_client_obey_the_limits_of_methods(release):
         for places in 1, 7:
             limits = {"generate": places}
             stack.enter_context(pc.Server("model", Model(places), cluster=cluster.address, max_concurrency_of=limits))
-        assert run(cluster, release, application=[sys.executable, "-c", STREAMS]) == [1] + [7] * 7
+        assert run(cluster, LAST, application=[sys.executable, "-c", STREAMS]) == [1] + [7] * 7
 
 
 MEETING = """
@@ -136,11 +133,10 @@ with pc.Server("meeting", Meeting()):
 """
 
 
-@pytest.mark.parametrize("release", PACKAGES)
-def test_calls_of_a_block_run_in_parallel_at_a_released_server(release):
+def test_calls_of_a_block_run_in_parallel_at_a_released_server():
     with (
         cluster_of(TODAY) as nodes,
-        serving(nodes, release, [sys.executable, "-c", MEETING]),
+        serving(nodes, LAST, [sys.executable, "-c", MEETING]),
         pc.connect(nodes.address, timeout=60) as cluster,
         cluster.proxy("meeting") as meeting,
         ThreadPoolExecutor(8) as pool,
@@ -148,22 +144,15 @@ def test_calls_of_a_block_run_in_parallel_at_a_released_server(release):
         assert sorted(pool.map(lambda _: meeting.meet(), range(8))) == list(range(8))
 
 
-@pytest.mark.parametrize("release", PACKAGES)
-def test_packed_calls_survive_the_return_of_a_released_member(release):
+def test_packed_calls_survive_the_return_of_a_released_member():
     with cluster_of(TODAY) as nodes, pc.connect(nodes.address, timeout=120) as cluster, contextlib.ExitStack() as stack:
         counter = cluster.proxy("replicated")
         with serving(nodes, TODAY):
             assert [counter.add(), counter.add()] == [1, 2]
-            stack.enter_context(serving(nodes, release))
+            stack.enter_context(serving(nodes, LAST))
         assert [counter.add(), counter.add()] == [3, 4]
 
 
-def test_nodes_older_than_the_package():
-    with cluster_of("0.2") as cluster:
-        assert run(cluster, TODAY, "coordinate") == COORDINATED
-        assert run(cluster, TODAY, "consume") == EVENT
-
-
 if __name__ == "__main__":
-    with cluster_of(PACKAGES[0]) as first, serving(first, PACKAGES[0]):
-        RECORD.write_text(json.dumps(run(first, PACKAGES[0], "values", "group"), indent=1) + "\n")
+    with cluster_of(LAST) as nodes, serving(nodes, LAST):
+        RECORD.write_text(json.dumps(run(nodes, LAST, "values", "group"), indent=1) + "\n")

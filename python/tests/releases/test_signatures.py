@@ -1,10 +1,11 @@
-"""The public names and signatures of each release still exist."""
+"""The public names and signatures of the last release still exist, but for those in breaks/signatures.txt."""
 
+import re
 import shutil
 
 import griffe
 import pytest
-from released import PACKAGES, TODAY, python_path
+from released import LAST, TODAY, python_path, wrong_breaks
 
 pytestmark = pytest.mark.releases
 
@@ -15,28 +16,18 @@ def breakages(old_path, new_path):
         for path in (old_path, new_path)
     )
     return [
-        breakage.explain()
+        describe(breakage)
         for breakage in griffe.find_breaking_changes(old, new)
         # The "value" of an instance attribute is the source text that __init__ assigns.
         if (breakage.kind, breakage.obj.labels) != (griffe.BreakageKind.ATTRIBUTE_CHANGED_VALUE, {"instance-attribute"})
         and not is_moved_private_base(breakage)
-        and not is_spelled_out(breakage)
-        and not is_crash_limit_taken_back(breakage)
     ]
 
 
-def is_crash_limit_taken_back(breakage):
-    """The default of 0.8 failed calls that earlier releases completed, so it was itself a breaking change."""
-    if breakage.kind is not griffe.BreakageKind.PARAMETER_CHANGED_DEFAULT:
-        return False
-    old, new = breakage.old_value, breakage.new_value
-    return (old.name, str(old.default), str(new.default)) == ("max_crashes", "DEFAULT_MAX_CRASHES", "None")
-
-
-def is_spelled_out(breakage):
-    """``aio.Server`` names the options that it used to forward.  test_docstrings.py compares them with those of ``Server``."""
-    is_removal = breakage.kind is griffe.BreakageKind.PARAMETER_REMOVED
-    return is_removal and breakage.old_value.name == "options" and breakage.obj.path.endswith("Server.__init__")
+def describe(breakage):
+    """Return griffe's line without its colours and the position in the source, which any edit would change."""
+    plain = re.sub(r"\x1b\[\d+m", "", breakage.explain())
+    return f"{breakage.obj.module.path}: {plain.split(': ', 1)[1]}"
 
 
 def is_moved_private_base(breakage):
@@ -48,23 +39,23 @@ def is_moved_private_base(breakage):
     return old.canonical_path.startswith("pyro_cluster._") and old.canonical_name in names
 
 
-@pytest.mark.parametrize("release", PACKAGES)
-def test_no_breaking_change(release):
-    assert breakages(python_path(release), python_path(TODAY)) == []
+def test_breaking_changes_are_listed():
+    wrong = wrong_breaks("signatures.txt", breakages(python_path(LAST), python_path(TODAY)))
+    assert not wrong, "\n".join(wrong)
 
 
 @pytest.mark.parametrize(
     ("file", "old", "new", "reported"),
     [
         ("__init__.py", "RemoteError", "NotExecuted", "RemoteError"),
-        ("_cluster.py", "def holder(", "def owner(", "holder"),
-        ("_aio_cluster.py", "max_events", "limit", "max_events"),
-        ("_serve.py", "ttl: float = 10.0", "ttl: float = 5.0", "ttl"),
+        ("_client/_cluster.py", "def holder(", "def owner(", "holder"),
+        ("_client/_aio_cluster.py", "max_events", "limit", "max_events"),
+        ("_server/_serve.py", "ttl: float = 10.0", "ttl: float = 5.0", "ttl"),
         ("testing.py", "def leader(self", "def leader(self, wait", "wait"),
     ],
 )
 def test_breaking_change_is_found(tmp_path, file, old, new, reported):
-    release = python_path(PACKAGES[0])
+    release = python_path(TODAY)
     changed = shutil.copytree(release / "pyro_cluster", tmp_path / "pyro_cluster") / file
     changed.write_text(changed.read_text().replace(old, new))
     assert any(reported in line for line in breakages(release, tmp_path))

@@ -1,19 +1,15 @@
-"""Tables beside the servers and nodes of a release that has none."""
+"""Tables that were stored as one whole state, by nodes of a release that has no deltas."""
 
 import contextlib
 import subprocess
 import sys
-import time
 
-import Pyro5.api
-import Pyro5.errors
 import pyro_cluster as pc
 import pytest
-from released import TODAY, await_member, cluster_of, environment, program
+from released import TODAY, cluster_of, environment, program, run_in
 
-pytestmark = pytest.mark.releases
+pytestmark = pytest.mark.old_data
 
-RELEASE = "0.3"
 BOUND = 120
 
 
@@ -40,49 +36,17 @@ def serving(nodes, version):
             server.kill()
 
 
-@pytest.mark.parametrize("nodes_version", [TODAY, RELEASE])
-def test_released_server_never_takes_tables_over(nodes_version):
-    with cluster_of(nodes_version) as nodes, pc.connect(nodes.address, timeout=BOUND) as cluster:
-        bank = cluster.proxy("bank")
-        with serving(nodes, RELEASE):
-            assert bank.deposit() == 1
-        with contextlib.ExitStack() as later:
-            with serving(nodes, TODAY):
-                bank.convert(True)
-                assert bank.deposit() == 2
-                old = later.enter_context(serving(nodes, RELEASE))
-                await_member(nodes, old, lambda member: "upgrade pyro_cluster on this server" in member["trouble"])
-            with (
-                Pyro5.api.Proxy(f"PYRO:bank@{nodes.address}") as stock,
-                pytest.raises(Pyro5.errors.CommunicationError),
-            ):
-                stock.deposit()
-            with serving(nodes, TODAY):
-                assert bank.deposit() == 3
-                bank.convert(False)
-                await_member(nodes, old, lambda member: member["in_step"])
-            assert bank.deposit() == 4
-
-
-def test_tables_outlive_the_upgrade_of_the_nodes(tmp_path):
-    with cluster_of(RELEASE) as nodes, pc.connect(nodes.address, timeout=BOUND) as cluster, serving(nodes, TODAY):
-        bank = cluster.proxy("bank")
-        bank.convert(True)
-        assert bank.deposit() == 1
+def test_tables_outlive_the_upgrade_of_the_nodes():
+    with cluster_of("0.3") as nodes:
+        with serving(nodes, "0.4"):
+            run_in("0.4", nodes, "bank = cluster.proxy('bank'); bank.convert(True); assert bank.deposit() == 1")
         nodes.kill(0)
         nodes._program = str(program(TODAY))
         nodes.start(0)
-        count, deadline = 1, time.monotonic() + BOUND
-        released = [program(RELEASE), "--ns", nodes.address, "replicate"]
-        # It reads the whole state until the log format has risen, and a delta was committed.
-        while subprocess.run([*released, "state", "bank"], capture_output=True, check=False).returncode == 0:
-            assert bank.deposit() == (count := count + 1) and time.monotonic() < deadline
-        assert bank.deposit() == count + 1
-        command = [*released, "end", "bank", "--force", "--file", tmp_path / "state"]
-        old = subprocess.run(command, capture_output=True, text=True, check=False)
-        assert old.returncode and "upgrade this client" in old.stderr
-        nodes.run("replicate", "resume", "bank")
-        assert bank.deposit() == count + 2
+        with pc.connect(nodes.address, timeout=BOUND) as cluster:
+            for balance in 2, 3:  # the second server loads what the first has added
+                with serving(nodes, TODAY):
+                    assert cluster.proxy("bank").deposit() == balance
 
 
 if __name__ == "__main__":

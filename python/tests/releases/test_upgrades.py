@@ -1,4 +1,4 @@
-"""Every change of every kind of record, from the states of releases. And the way back to them."""
+"""Every change of every kind of record, from the states of releases. And the way back to the last release."""
 
 import functools
 import pickle
@@ -9,10 +9,10 @@ import sys
 import class_histories
 import pytest
 from class_versions import KINDS, Server, Version, add_record, first_state, new_record, values
-from released import PACKAGES, with_package
+from released import LAST, PACKAGES, case, with_package
 from upgrade_outcomes import check_values, wrong_upgrades
 
-pytestmark = pytest.mark.releases
+pytestmark = pytest.mark.old_data
 
 RELEASE_03, RELEASE_04 = PACKAGES[:2]
 STATES = [(RELEASE_03, "dict"), (RELEASE_04, "dict"), (RELEASE_04, "table")]
@@ -82,11 +82,11 @@ def add_to_each(states, key, mapping):
     return written
 
 
-@pytest.mark.parametrize(("release", "mapping"), STATES)
-def test_package_goes_back_to_a_release_and_forth_again(release, mapping):
+@pytest.mark.parametrize(("release", "mapping"), [*STATES, case(LAST, "dict"), case(LAST, "table")])
+def test_package_goes_back_to_the_last_release_and_forth_again(release, mapping):
     states = {Version(kind): state for kind, state in in_release(release, first_states, mapping).items()}
     states = add_to_each(states, 3, mapping)
-    states = in_release(release, add_to_each, states, 4, mapping)
+    states = in_release(LAST, add_to_each, states, 4, mapping)
     states = add_to_each(states, 5, mapping)
     for version, state in states.items():
         stored = {key: values(key) for key in range(1, 6)}
@@ -169,11 +169,12 @@ def deposit(source, mapping, state):
     return server.dump()
 
 
+@pytest.mark.releases
 @pytest.mark.parametrize("mapping", ["dict", "table"])
 def test_latest_release_loads_a_state_that_records_dropped_attributes(mapping):
     state = state_with_one_record(DROPS_A_CACHE, mapping)
     assert b'"dropped": ["limit"]' in state
-    state = in_release(PACKAGES[-1], deposit, DROPS_A_CACHE, mapping, state)
+    state = in_release(LAST, deposit, DROPS_A_CACHE, mapping, state)
     assert Server(DROPS_A_CACHE, mapping).load(state).call(lambda shop: shop.accounts["ann"].balance) == 101
 
 

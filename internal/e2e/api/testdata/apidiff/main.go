@@ -1,10 +1,13 @@
-// Command apidiff prints the incompatible changes of the importable packages of a module.
+// Command apidiff prints the incompatible changes of a module's supported API.
 //
-//	apidiff OLD_DIRECTORY NEW_DIRECTORY
+//	apidiff OLD_DIRECTORY NEW_DIRECTORY PACKAGE[.NAME]...
 //
-// It differs from golang.org/x/exp/cmd/apidiff in one respect.  That command reports a type that has
-// moved to another package as changed, even if an alias stays behind, and does not compare its
-// fields and methods.  This one follows the alias.
+// A PACKAGE is a path within the module.  With a NAME, only that name is compared, together with
+// the constants and variables of that type.  Names that were deprecated in the old version are left out.
+//
+// golang.org/x/exp/cmd/apidiff reports a type that has moved to another package as changed, even if
+// an alias stays behind, and does not compare the fields and methods behind an alias.  This command
+// follows the alias.
 package main
 
 import (
@@ -14,6 +17,7 @@ import (
 	"log"
 	"maps"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -24,15 +28,16 @@ import (
 
 func main() {
 	log.SetFlags(0)
-	if len(os.Args) != 3 {
-		log.Fatal("usage: apidiff OLD_DIRECTORY NEW_DIRECTORY")
+	if len(os.Args) < 4 {
+		log.Fatal("usage: apidiff OLD_DIRECTORY NEW_DIRECTORY PACKAGE[.NAME]...")
 	}
-	before, after := load(os.Args[1]), load(os.Args[2])
+	api := parseAPI(os.Args[3:])
+	before, after := load(os.Args[1], api), load(os.Args[2], api)
 	paths := slices.Sorted(maps.Keys(before))
 	var moves []move
 	for _, path := range paths {
 		if after[path] != nil {
-			moves = append(moves, findMoves(path, before[path], after[path])...)
+			moves = append(moves, findMoves(path, before[path].Types, after[path].Types)...)
 		}
 	}
 	newNames := map[string]string{}
@@ -41,19 +46,22 @@ func main() {
 	}
 
 	var report []string
+	add := func(path string, changes []string) {
+		for _, change := range changes {
+			if api.covers(path, before[path], subject(change)) {
+				report = append(report, "./"+path+"."+change)
+			}
+		}
+	}
 	for _, path := range paths {
 		if after[path] == nil {
 			report = append(report, "package "+path+": removed")
 			continue
 		}
-		for _, change := range compare(before[path], after[path], newNames) {
-			report = append(report, "./"+path+"."+change)
-		}
+		add(path, compare(before[path].Types, after[path].Types, newNames))
 	}
 	for _, m := range moves {
-		for _, change := range m.compareMembers(newNames) {
-			report = append(report, "./"+m.path+"."+change)
-		}
+		add(m.path, m.compareMembers(newNames))
 	}
 	slices.Sort(report)
 	for _, line := range slices.Compact(report) {
@@ -61,23 +69,27 @@ func main() {
 	}
 }
 
-// load returns the importable packages of the module in dir, by their paths within it.
-func load(dir string) map[string]*types.Package {
-	mode := packages.NeedName | packages.NeedTypes | packages.NeedModule
-	all, err := packages.Load(&packages.Config{Dir: dir, Mode: mode}, "./...")
+// load returns those packages of the API that the module in dir has, by their paths within it.
+func load(dir string, api supported) map[string]*packages.Package {
+	var patterns []string
+	for path := range api {
+		if sources, _ := filepath.Glob(filepath.Join(dir, path, "*.go")); len(sources) > 0 {
+			patterns = append(patterns, "./"+path)
+		}
+	}
+	mode := packages.NeedName | packages.NeedTypes | packages.NeedModule | packages.NeedSyntax
+	all, err := packages.Load(&packages.Config{Dir: dir, Mode: mode}, patterns...)
 	if err != nil || packages.PrintErrors(all) > 0 {
 		log.Fatalf("load %s: %v", dir, err)
 	}
-	importable := map[string]*types.Package{}
+	byPath := map[string]*packages.Package{}
 	for _, p := range all {
-		if p.Name != "main" && !slices.Contains(strings.Split(p.PkgPath, "/"), "internal") {
-			importable[strings.TrimPrefix(p.PkgPath, p.Module.Path+"/")] = p.Types
-		}
+		byPath[strings.TrimPrefix(p.PkgPath, p.Module.Path+"/")] = p
 	}
-	return importable
+	return byPath
 }
 
-// A move is an exported type name that stands for a type of another package than before.
+// A move is an exported type name that stands for a type of another package, before or after.
 type move struct {
 	path     string          // the package that exports the name
 	from, to *types.TypeName // the declarations behind the name, before and after
@@ -86,7 +98,7 @@ type move struct {
 func findMoves(path string, before, after *types.Package) (moves []move) {
 	for _, name := range before.Scope().Names() {
 		from, to := declaration(before, name), declaration(after, name)
-		if token.IsExported(name) && from != nil && to != nil && from.Pkg().Path() != to.Pkg().Path() {
+		if token.IsExported(name) && from != nil && to != nil && (from.Pkg() != before || to.Pkg() != after) {
 			moves = append(moves, move{path, from, to})
 		}
 	}
