@@ -84,7 +84,7 @@ func Parse(text string) (*Rules, error) {
 	d := yaml.NewDecoder(strings.NewReader(text))
 	var file fileNode
 	if err := d.Decode(&file); err != nil && err != io.EOF {
-		return nil, yamlfile.SyntaxError(err, []byte(text))
+		return nil, yamlfile.OneLine(err)
 	}
 	if err := d.Decode(new(yaml.Node)); err != io.EOF {
 		return nil, errors.New("want one document")

@@ -97,7 +97,7 @@ func TestBadSettings(t *testing.T) {
 		{"port: [1, 2]", nil, home, "server", 2, `server: FILE:1: port has no plain value: write KEY: VALUE; only flags that take several values take a list`},
 		{"join:", nil, home, "server", 2, `server: FILE:1: join has no plain value: write KEY: VALUE; only flags that take several values take a list`},
 		{"x", nil, home, "server", 2, `server: FILE:1: want lines of KEY: VALUE: correct it`},
-		{"a: b: c", nil, home, "server", 2, `server: --config: FILE: mapping values are not allowed in this context (line 1 has a second ": ": remove the space, or quote the value): name a YAML file with the names of flags as keys`},
+		{"a: b: c", nil, home, "server", 2, `server: --config: FILE: mapping values are not allowed in this context: name a YAML file with the names of flags as keys`},
 		{"port: 1\n---\nport: 2\n", nil, home, "server", 2, `server: --config: FILE has more than one document: name a YAML file with the names of flags as keys`},
 		{"# empty", nil, home, "server", 2, `server: no --data-dir: name a directory of this node's own for its log`},
 		{"", map[string]string{"PCLUSTER_TIMEOUT": "soon"}, home, "ns list", 2, `ns list: PCLUSTER_TIMEOUT is "soon": want a duration such as 500ms, 1.5s, 5m, 12h, 1d12h or 2w: correct it`},

@@ -233,8 +233,7 @@ func readCAs(path string, log *slog.Logger) ([]*x509.Certificate, error) {
 		if err != nil {
 			return nil, fmt.Errorf("core: TLS: CA certificates: %w", err)
 		}
-		// A directory may also hold files that are not text.
-		if text, err = textfile.NormalizePEM(text); err != nil && name == path {
+		if text, err = textfile.NormalizePEM(text); err != nil {
 			return nil, fmt.Errorf("core: TLS: %s: %w", name, err)
 		}
 		want := len(all) + strings.Count("\n"+string(text), "\n-----BEGIN CERTIFICATE-----")

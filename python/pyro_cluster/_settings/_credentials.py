@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-import codecs
 import contextlib
+import json
 import os
 import re
 import ssl
@@ -34,9 +34,14 @@ def trim(text: str) -> str:
 def _read_lines(path: Path) -> list[str]:
     """Return the trimmed lines of a UTF-8 or UTF-16 file. Invalid bytes become U+FFFD."""
     data = path.read_bytes()
-    wide = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-    text = data.decode("utf-16" if wide else "utf-8", errors="replace")
+    # The function sees exactly three bytes, so it goes by the byte order mark alone. With two or four it would guess
+    # from NULs, and read the damaged secret b"a\0bc" as other characters.
+    text = data.decode(json.detect_encoding(data[:3].ljust(3)), errors="replace")
     return [trim(line) for line in re.split(r"\r\n?|\n", text)]
+
+
+def _is_damaged(text: str) -> bool:
+    return "\0" in text or "\ufffd" in text
 
 
 def _read_pem(path: Path) -> list[str]:
@@ -44,6 +49,8 @@ def _read_pem(path: Path) -> list[str]:
     text = _JOINED_BLOCKS.sub("\n", "\n".join(filter(None, _read_lines(path))))
     blocks = []
     for label, body in _PEM_BLOCK.findall(text):
+        if _is_damaged(body):
+            raise ValueError(f"{path}: a PEM block has a NUL or is not UTF-8: get a new copy of the file")
         headers = "".join(f"{line}\n" for line in body.splitlines() if ":" in line)
         lines = re.findall(".{1,64}", "".join(body[len(headers) :].split()))
         blocks.append(
@@ -74,7 +81,7 @@ def read_secret(path: Path) -> str:
     for number, line in enumerate(_read_lines(path), 1):
         if not line or line.startswith("#"):
             continue
-        if "\0" in line or "\ufffd" in line:
+        if _is_damaged(line):
             raise ValueError(f"{path}: line {number} is not UTF-8: save the file as UTF-8")
         return line
     raise ValueError(f"{path} has no secret: write it on a line that does not begin with #")

@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 import Pyro5.api
 import pyro_cluster as pc
 import pytest
-from pyro_cluster._settings import _config
+from pyro_cluster._settings import _config, _credentials
 from pyro_cluster._settings._duration import parse_duration
 from pyro_cluster.testing import LocalCluster
 from waiting import wait_until
@@ -103,6 +103,29 @@ def test_precedence(monkeypatch, tmp_path):
         seen("n1", context="dev")
 
 
+@pytest.mark.parametrize("ending", ["\n", "\r\n", "\r"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-16-le", "utf-16-be"])
+def test_secret_file_with_a_byte_order_mark(tmp_path, encoding, ending):
+    (tmp_path / "secret").write_bytes(f"\ufeff# old{ending}sécret{ending}".encode(encoding))
+    assert _credentials.read_secret(tmp_path / "secret") == "sécret"
+
+
+def test_comments_may_have_any_bytes(tmp_path):
+    file = tmp_path / "file"
+    file.write_bytes(b"#\0 J\xfcrgen\nsecret\n")
+    assert _credentials.read_secret(file) == "secret"
+    block = "-----BEGIN X-----\nAAAA\n-----END X-----\n"
+    file.write_bytes(b"B\xfcro\0\n" + block.encode())
+    assert _credentials._read_pem(file) == [block]
+
+
+@pytest.mark.parametrize("damage", [b"\0", b"\xfc"])
+def test_damaged_pem_block_is_an_error(tmp_path, damage):
+    (tmp_path / "ca.pem").write_bytes(b"-----BEGIN CERTIFICATE-----\nAA" + damage + b"A\n-----END CERTIFICATE-----\n")
+    with pytest.raises(ValueError, match=r"ca\.pem: a PEM block has a NUL or is not UTF-8"):
+        _credentials.TLSFiles(tmp_path / "ca.pem", None, None, False).client()
+
+
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
 def test_secret_file_is_decoded_and_followed(monkeypatch, tmp_path, encoding):
     file = tmp_path / "secret"
@@ -120,7 +143,14 @@ def test_secret_file_is_decoded_and_followed(monkeypatch, tmp_path, encoding):
 
 @pytest.mark.parametrize(
     ("content", "message"),
-    [(b"# only\n", "has no secret"), (b"s\xe9cret", "line 1 is not UTF-8"), ("ab".encode("utf-16-le"), "not UTF-8")],
+    [
+        (b"# only\n", "has no secret"),
+        (b"s\xe9cret", "line 1 is not UTF-8"),
+        ("ab".encode("utf-16-le"), "not UTF-8"),
+        (b"a\0", "not UTF-8"),
+        ("ab".encode("utf-16")[:-1], "not UTF-8"),
+        ("ab".encode("utf-32"), "not UTF-8"),
+    ],
 )
 def test_bad_secret_file(monkeypatch, tmp_path, content, message):
     (tmp_path / "secret").write_bytes(content)

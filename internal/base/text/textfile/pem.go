@@ -12,15 +12,26 @@ import (
 var joinedBlocks = regexp.MustCompile(`(?m)^(-----END [^-\n]+-----)\x{feff}?(-----BEGIN )`)
 
 // NormalizePEM prepares text for [encoding/pem.Decode], which silently skips a block that is
-// indented or follows a byte order mark.
+// indented or follows a byte order mark.  Text outside the blocks is a comment, and is not checked.
 func NormalizePEM(b []byte) ([]byte, error) {
-	b, err := Normalize(b)
+	b, err := normalize(b)
 	if err != nil {
 		return nil, err
 	}
 	var text []byte
+	n, inBlock := 0, false
 	for line := range bytes.Lines(b) {
-		text = append(append(text, bytes.TrimFunc(line, IsSpace)...), '\n')
+		n++
+		line = bytes.TrimFunc(line, IsSpace)
+		if bytes.HasPrefix(line, []byte("-----")) {
+			inBlock = bytes.Contains(line, []byte("-----BEGIN "))
+		}
+		if inBlock {
+			if err := checkUTF8(n, line); err != nil {
+				return nil, err
+			}
+		}
+		text = append(append(text, line...), '\n')
 	}
 	return joinedBlocks.ReplaceAll(text, []byte("$1\n$2")), nil
 }

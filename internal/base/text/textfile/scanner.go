@@ -5,6 +5,8 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+
+	"golang.org/x/text/transform"
 )
 
 // Scanner decodes a stream line by line, and returns each line as soon as it is complete.  It is
@@ -13,8 +15,7 @@ type Scanner struct {
 	// SkipComments skips lines that begin with #, in whatever encoding they are, as [Lines] does.
 	SkipComments bool
 
-	source  io.Reader
-	r       *bufio.Reader // source as UTF-8; nil before the first Scan
+	r       *bufio.Reader // the input as UTF-8
 	limit   int
 	line    []byte
 	number  int
@@ -23,13 +24,12 @@ type Scanner struct {
 }
 
 // NewScanner returns a scanner for lines of at most limit bytes.
-func NewScanner(r io.Reader, limit int) *Scanner { return &Scanner{source: r, limit: limit} }
+func NewScanner(r io.Reader, limit int) *Scanner {
+	return &Scanner{r: bufio.NewReader(transform.NewReader(r, newDecoder())), limit: limit}
+}
 
 // Scan advances to the next line.  It returns false at the end of the input or after an error.
 func (s *Scanner) Scan() bool {
-	if s.r == nil {
-		s.r = bufio.NewReader(toUTF8(bufio.NewReader(s.source)))
-	}
 	for more := true; more; more = s.SkipComments && isComment(s.line) {
 		if s.err != nil {
 			return false

@@ -7,19 +7,20 @@
 package textfile
 
 import (
-	"bufio"
 	"bytes"
 	"fmt"
 	"io"
 	"os"
 	"unicode/utf8"
+
+	"golang.org/x/text/transform"
 )
 
 const byteOrderMark = "\ufeff"
 
-// Decode returns b as UTF-8 with LF line endings.  The result may share memory with b.
+// Decode returns b as UTF-8 with LF line endings.
 func Decode(b []byte) ([]byte, error) {
-	b, err := Normalize(b)
+	b, err := normalize(b)
 	if err != nil {
 		return nil, err
 	}
@@ -33,14 +34,12 @@ func Decode(b []byte) ([]byte, error) {
 	return b, nil
 }
 
-// Normalize is [Decode] without the check for valid UTF-8.  It is for formats such as PEM, whose
-// content is ASCII and whose comments may be in any encoding.
-func Normalize(b []byte) ([]byte, error) {
-	if len(b) > 0 && mayBeWide(b[0]) {
-		var err error
-		if b, err = io.ReadAll(toUTF8(bufio.NewReader(bytes.NewReader(b)))); err != nil {
-			return nil, err
-		}
+// normalize is [Decode] without the check for valid UTF-8.  It is for formats whose comments may be
+// in any encoding.
+func normalize(b []byte) ([]byte, error) {
+	b, _, err := transform.Bytes(newDecoder(), b)
+	if err != nil {
+		return nil, err
 	}
 	if bytes.IndexByte(b, '\r') < 0 && !bytes.Contains(b, []byte(byteOrderMark)) {
 		return b, nil
@@ -64,9 +63,9 @@ func trimMarks(line []byte) []byte {
 func checkUTF8(n int, line []byte) error {
 	switch {
 	case bytes.IndexByte(line, 0) >= 0:
-		return fmt.Errorf("line %d: has a NUL byte, so it is UTF-16 without a byte order mark, or binary: save it as UTF-8", n)
+		return fmt.Errorf("line %d: has a NUL byte: save it as UTF-8", n)
 	case !utf8.Valid(line):
-		return fmt.Errorf("line %d: not UTF-8, perhaps Latin-1 or Windows-1252: save it as UTF-8", n)
+		return fmt.Errorf("line %d: not UTF-8 or valid UTF-16: save it as UTF-8", n)
 	}
 	return nil
 }
@@ -106,7 +105,7 @@ type Line struct {
 // Lines decodes a file with one entry per line.  It skips blank lines and comments, which are lines
 // that begin with # and may be in any encoding, and reports whether there were comments.
 func Lines(b []byte) (lines []Line, hasComments bool, err error) {
-	if b, err = Normalize(b); err != nil {
+	if b, err = normalize(b); err != nil {
 		return nil, false, err
 	}
 	n := 0
@@ -126,7 +125,7 @@ func Lines(b []byte) (lines []Line, hasComments bool, err error) {
 	return lines, hasComments, nil
 }
 
-// isComment reports whether a line begins with #.  A line with a NUL is not text at all.
+// isComment reports whether a line begins with #.
 func isComment(line []byte) bool {
-	return bytes.HasPrefix(bytes.TrimLeftFunc(line, IsSpace), []byte("#")) && bytes.IndexByte(line, 0) < 0
+	return bytes.HasPrefix(bytes.TrimLeftFunc(line, IsSpace), []byte("#"))
 }

@@ -8,8 +8,10 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/iotest"
+	"testing/synctest"
 	"unicode/utf16"
 	"unicode/utf8"
 
@@ -79,17 +81,19 @@ func TestDecodeAndScannerAgreeOnAnyBytes(t *testing.T) {
 	}
 }
 
-func TestOtherEncodingsAreNamed(t *testing.T) {
+func TestNULsAndInvalidBytesAreRefused(t *testing.T) {
 	t.Parallel()
 	for saved, want := range map[string]string{
-		"a\r\nb\xfcro\n":                "line 2: not UTF-8, perhaps Latin-1",
-		"a\x00b\x00":                    "line 1: has a NUL byte, so it is UTF-16",
-		"#\x00b\x00":                    "line 1: has a NUL byte, so it is UTF-16",
-		"a\nb\x00\r\x00\n\x00":          "line 2: has a NUL byte, so it is UTF-16",
-		"\xff\xfe\x00\x00a\x00\x00\x00": "UTF-32",
-		"\x00\x00\xfe\xff\x00\x00\x00a": "UTF-32",
-		"\xff\xfea\x00b":                "cut off",
-		"\xff\xfe\x00\xd8a\x00":         "cut off",
+		"a\r\nb\xfcro\n":                "line 2: not UTF-8",
+		"\ufeffa\nb\xfcro\n":            "line 2: not UTF-8",
+		"a\x00b\x00":                    "line 1: has a NUL byte",
+		"#\x00\n\x00b\x00":              "has a NUL byte",
+		"a\nb\x00\r\x00\n\x00":          "line 2: has a NUL byte",
+		"\xff\xfe\x00\x00a\x00\x00\x00": "line 1: has a NUL byte",
+		"\x00\x00\xfe\xff\x00\x00\x00a": "line 1: has a NUL byte",
+		"\xff\xfea\x00b":                "line 1: not UTF-8 or valid UTF-16",
+		"\xff\xfe\x00\xd8a\x00":         "line 1: not UTF-8 or valid UTF-16",
+		"\xfe\xff\x00\n\xdc\x00\x00a":   "line 2: not UTF-8 or valid UTF-16",
 	} {
 		_, decodeErr := textfile.Decode([]byte(saved))
 		_, _, linesErr := textfile.Lines([]byte(saved))
@@ -104,7 +108,7 @@ func TestOtherEncodingsAreNamed(t *testing.T) {
 
 func TestLinesSkipsCommentsAndBlankLines(t *testing.T) {
 	t.Parallel()
-	got, hasComments, err := textfile.Lines([]byte("\ufeff# J\xfcrgen\r\n\r\n \u200ba#b\u00a0\r\n\t#c\r\nd"))
+	got, hasComments, err := textfile.Lines([]byte("\ufeff# J\xfcrgen\x00\r\n\r\n \u200ba#b\u00a0\r\n\t#c\r\nd"))
 	if want := []textfile.Line{{Number: 3, Text: "a#b"}, {Number: 5, Text: "d"}}; !slices.Equal(got, want) || !hasComments || err != nil {
 		t.Errorf("got %v, %v, %v; want %v and comments", got, hasComments, err, want)
 	}
@@ -138,5 +142,36 @@ func TestScannerSkipsComments(t *testing.T) {
 	s.SkipComments = true
 	if !s.Scan() || s.Text() != "a" || s.Line() != 2 || s.Scan() || s.Err() != nil {
 		t.Errorf("at line %d: %q, %v; want line 2 alone", s.Line(), s.Text(), s.Err())
+	}
+}
+
+func TestScannerDoesNotWaitForMoreThanALine(t *testing.T) {
+	t.Parallel()
+	for _, saved := range []string{"\n", "1\n", "1\r", "\ufeff1\n", string(wide(binary.LittleEndian, "1\n")), string(wide(binary.BigEndian, "1\r"))} {
+		synctest.Test(t, func(t *testing.T) {
+			r, w := io.Pipe()
+			defer w.Close()
+			go io.WriteString(w, saved)
+			var delivered atomic.Bool
+			go func() { delivered.Store(textfile.NewScanner(r, 100).Scan()) }()
+			synctest.Wait()
+			if !delivered.Load() {
+				t.Errorf("%q: the scanner waits for more input", saved)
+			}
+		})
+	}
+}
+
+func TestPEMIsCheckedInsideBlocksOnly(t *testing.T) {
+	t.Parallel()
+	const block = "-----BEGIN X-----\nAAAA\n-----END X-----\n"
+	if _, err := textfile.NormalizePEM([]byte("B\xfcro\x00\n" + block + "B\xfcro\n" + block)); err != nil {
+		t.Errorf("comments: %v", err)
+	}
+	for _, damage := range []string{"\xfc", "\x00"} {
+		_, err := textfile.NormalizePEM([]byte(block + strings.Replace(block, "AAAA", "AA"+damage+"A", 1)))
+		if err == nil || !strings.HasPrefix(err.Error(), "line 5: ") {
+			t.Errorf("%q in a block: got %v, want an error for line 5", damage, err)
+		}
 	}
 }

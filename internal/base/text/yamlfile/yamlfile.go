@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -34,7 +33,7 @@ func Read(path string) (*yaml.Node, error) {
 		case err == io.EOF:
 			return root, nil
 		case err != nil:
-			return nil, fmt.Errorf("%s: %w", path, SyntaxError(err, text))
+			return nil, fmt.Errorf("%s: %w", path, OneLine(err))
 		case IsNull(document.Content[0]):
 		case root != nil:
 			return nil, fmt.Errorf("%s has more than one document", path)
@@ -44,32 +43,9 @@ func Read(path string) (*yaml.Node, error) {
 	}
 }
 
-// causes are frequent reasons for syntax errors, which the parser reports in its own terms.
-var causes = []struct {
-	message *regexp.Regexp
-	text    *regexp.Regexp // matches the line at fault
-	advice  string
-}{
-	{regexp.MustCompile(`any token`), regexp.MustCompile("(?m)^```"), "is a Markdown fence: remove it"},
-	{regexp.MustCompile(`any token|tab character`), regexp.MustCompile(`(?m)^ *\t[ \t]*[^\s#]`), "has a tab: indent with spaces, not tabs"},
-	{regexp.MustCompile(`mapping values|did not find|could not find`), regexp.MustCompile(`(?m)^(?:[^#\n]*[:-]| *)\x{a0}`), "has a no-break space: replace it with a space"},
-	{regexp.MustCompile(`mapping values`), regexp.MustCompile(`(?m)^[^#"'{\n]*: [^#"'{\n]*: `), `has a second ": ": remove the space, or quote the value`},
-	{regexp.MustCompile(`escape character|hexdecimal`), regexp.MustCompile(`"[^"\n]*\\`), "has a backslash in double quotes: use single quotes"},
-}
-
-// SyntaxError turns an error of the YAML parser into one line, and adds the likely cause.
-func SyntaxError(err error, text []byte) error {
-	message := strings.TrimPrefix(strings.ReplaceAll(err.Error(), "\n  ", " "), "yaml: ")
-	// The parser has no types for its syntax errors, so their texts are the only signal.
-	for _, c := range causes {
-		if !c.message.MatchString(message) {
-			continue
-		}
-		if at := c.text.FindIndex(text); at != nil {
-			return fmt.Errorf("%s (line %d %s)", message, 1+bytes.Count(text[:at[0]], []byte("\n")), c.advice)
-		}
-	}
-	return errors.New(message)
+// OneLine returns an error of the YAML parser as one line, without the parser's prefix.
+func OneLine(err error) error {
+	return errors.New(strings.TrimPrefix(strings.ReplaceAll(err.Error(), "\n  ", " "), "yaml: "))
 }
 
 // IsNull reports whether a value was left out.

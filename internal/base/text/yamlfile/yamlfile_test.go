@@ -19,10 +19,7 @@ func TestSettings(t *testing.T) {
 		"Data_Dir: 010\r\nb: [x, 'y']\r\n---\r\n": "1 data-dir [010];2 b [x y];",
 		"a: &x 1\nb: [*x]\n<<: {b: 2, c: 3}":      "1 a [1];2 b [1];3 c [3];",
 		"a_b: 1\nA-b: 2":                          "line 2: a-b is there twice",
-		"```yaml\na: 1\n```":                      "line 1 is a Markdown fence",
-		"a: 1\nb:\u00a02\nc: 3":                   "line 2 has a no-break space",
-		"a:\n\tb: 1":                              "not tabs",
-		`a: "C:\pyro"`:                            "single quotes",
+		"a:\n\tb: 1":                              "file.yaml: line 2: found character",
 		"&x {<<: *x}":                             "<< wants a mapping",
 		"a: 1\n---\nb: 2":                         "more than one document",
 	} {
