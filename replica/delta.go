@@ -12,13 +12,10 @@ import (
 // replies that are new since the previous state.  Readers add those to their copy of the reply
 // cache, which then evicts the same entries as the primary's did.
 
-// deltaFormat begins a delta.  Releases up to 0.4 read past one, but refuse to take over from it,
-// because they would lack replies and run retried calls again.  See [negotiation] for how they get a
-// whole state.
+// deltaFormat begins a delta.
 const deltaFormat = topicrules.DeltaFormat
 
-// minDeltaSaving is how many bytes a delta must save.  Below that a whole state costs little more,
-// and every release can read it.
+// minDeltaSaving is how many bytes a delta must save.  Below that a whole state costs little more.
 const minDeltaSaving = 32 << 10
 
 // reply is an addition to the reply cache.

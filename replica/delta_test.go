@@ -5,16 +5,14 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
-	"slices"
 	"strings"
-	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
-	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/notify"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/varint"
 )
 
 // Statement returns a large reply that differs for each call.
@@ -25,60 +23,20 @@ func (b *bank) Statement() string {
 
 const statementBytes = 5000
 
-// crew is replicas in primary mode, and their group at a name server.  The first member is chosen.
+// crew is replicas in primary mode, of which the name server has chosen one.
 type crew struct {
 	*testbed
-
-	mu      sync.Mutex
-	group   failover.Group
-	changed notify.Broadcast
+	chosen atomic.Value // the host of that replica
 }
 
 func newCrew(t *testing.T) *crew { return &crew{testbed: newTestbed(t)} }
 
-func uriOf(host string) python.URI {
-	return python.URI{Protocol: "PYRO", Object: "bank", Host: host, Port: 1}
-}
-
-// list replaces the members of the group, and gives the replicas the time to notice.
-func (c *crew) list(hosts ...string) {
-	c.mu.Lock()
-	c.group = failover.Group{Version: c.group.Version + 1}
-	for _, host := range hosts {
-		c.group.Members = append(c.group.Members, failover.Member{URI: uriOf(host), Alive: true})
-	}
-	c.changed.Wake()
-	c.mu.Unlock()
-	time.Sleep(5 * time.Second)
-}
-
-func (c *crew) groupAfter(ctx context.Context, version uint64) (failover.Group, error) {
-	c.mu.Lock()
-	changed, isCurrent := c.changed.Channel(), c.group.Version == version
-	c.mu.Unlock()
-	if isCurrent {
-		select {
-		case <-changed:
-		case <-time.After(2 * time.Second):
-		case <-ctx.Done():
-			return failover.Group{}, ctx.Err()
-		}
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.group, nil
-}
+func (c *crew) choose(host string) { c.chosen.Store(host) }
 
 func (c *crew) start(host string) *site {
 	return c.serve(&bank{}, func(s *state) engine {
 		p := newPrimary(s, c.config(c.log))
-		p.isChosen = func(context.Context) (bool, error) {
-			c.mu.Lock()
-			defer c.mu.Unlock()
-			return len(c.group.Members) > 0 && c.group.Members[0].URI == uriOf(host), nil
-		}
-		p.negotiation.groupAfter = c.groupAfter
-		p.negotiation.registered <- uriOf(host)
+		p.isChosen = func(context.Context) (bool, error) { return c.chosen.Load() == host, nil }
 		return p
 	})
 }
@@ -134,23 +92,13 @@ func (c *crew) wantSmallWrite(when string) {
 	}
 }
 
-// wantWhole checks what a release up to 0.4 needs: all replies in the last state.
-func (c *crew) wantWhole(when string, clients int) {
-	c.t.Helper()
-	if m, err := decodeImage(c.lastState()); err != nil {
-		c.t.Errorf("%s: %v", when, err)
-	} else if len(m.results.sessions) != clients {
-		c.t.Errorf("%s: the last state has %d clients, want %d", when, len(m.results.sessions), clients)
-	}
-}
-
 func TestWriteShipsOnlyNewReplies(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCrew(t)
 		c.marks.bytes = 30 * statementBytes
 		a, b := c.start("a"), c.start("b")
-		c.list("a", "b")
+		c.choose("a")
 		visits := c.visit(a, 100)
 		c.wantSmallWrite("after 100 clients")
 		if n := c.log.count(nil); n > 35 {
@@ -162,104 +110,47 @@ func TestWriteShipsOnlyNewReplies(t *testing.T) {
 		visits = append(visits, c.visit(a, 1)...)
 
 		a.stop()
-		c.list("b", "a") // the dead one cannot answer
+		c.choose("b")
 		c.wantDeduplicated(b, visits)
 		a = c.start("a")
-		c.list("b", "a")
 		visits = append(visits, c.visit(b, 5)...)
 		c.wantSmallWrite("after a failover")
 
 		a.stop()
 		b.stop()
 		fresh := c.start("c")
-		c.list("c")
+		c.choose("c")
 		c.wantDeduplicated(fresh, visits)
-		if n := c.snapshots.count(nil); n > 2 {
-			t.Errorf("%d answers are stored, want those of one negotiation", n)
-		}
 	})
 }
 
-func TestEarlierReleaseGetsWholeStates(t *testing.T) {
+// A successor gets all replies from a log that ends with a delta, and skips the events by which
+// replicas of 0.10 say that they read deltas.
+func TestHandoverAfterDeltas(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCrew(t)
-		a := c.start("a")
-		c.list("a", "b") // b is of an earlier release, and does not answer
-		c.visit(a, 20)
-		c.wantWhole("beside an earlier release", 20)
+		answer := append(varint.AppendUint(nil, 0, 3, 0, 7), "PYRO:bank@b:1"...)
+		c.snapshots.append(t.Context(), 0, answer)
+		a, b := c.start("a"), c.start("b")
+		c.choose("a")
+		visits := c.visit(a, 20)
+		c.snapshots.append(t.Context(), 0, answer)
 
-		b := c.start("b")
-		c.list("a", "b")
-		c.visit(a, 1)
-		c.wantSmallWrite("after the upgrade")
-
-		b.stop()
-		c.list("a", "b")
-		c.wantWhole("after a rollback at the same address, without a call", 21)
-
-		b = c.start("b")
-		c.list("a", "b")
-		c.visit(a, 1)
-		b.stop()
-		c.list("a")
-		c.wantWhole("after a replica has left", 22)
-		c.visit(a, 1)
-		c.wantWhole("while its place is vacant", 23)
-
-		time.Sleep(vacancyTimeout)
-		c.visit(a, 1)
-		c.wantSmallWrite("when nobody has come")
-		if err := a.leave(t.Context()); err != nil {
+		c.choose("b")
+		began := time.Now()
+		c.wantDeduplicated(b, visits)
+		if took := time.Since(began); took >= drainHeartbeatTimeout {
+			t.Errorf("the takeover took %v, so the holder did not hand over", took)
+		}
+		visits = append(visits, c.visit(b, 1)...)
+		if err := b.leave(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		c.wantWhole("after the last replica has left", 24)
-	})
-}
+		c.wantSmallWrite("after the primary has left")
 
-func TestIdleSuccessorSavesWholeState(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		c := newCrew(t)
-		a := c.start("a")
-		c.start("b")
-		c.list("a", "b")
-		c.visit(a, 20)
-		c.wantSmallWrite("before the crash")
-		a.stop()
-		c.list("b")
-		c.wantWhole("after the crash", 20)
-	})
-}
-
-// An answer after a heartbeat would end the successor's wait.
-func TestNegotiationWaitsForHandover(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		c := newCrew(t)
-		a := c.start("a")
-		c.list("a")
-		c.visit(a, 1)
-		life, crash := context.WithCancel(t.Context())
-		defer crash()
-		defer a.engine.(*primary).sendHeartbeats(life)()
-		c.start("b")
-		c.start("c")
-		c.list("b", "c")
-		hasAnswers := func() (found bool) {
-			c.snapshots.set(func(l *fakeLog) {
-				found = slices.ContainsFunc(l.events, func(e event) bool { return bytes.HasPrefix(e.data, answerPrefix) })
-			})
-			return found
-		}
-		if hasAnswers() {
-			t.Error("a replica has answered during the handover")
-		}
-		crash()
-		time.Sleep(3 * drainHeartbeatTimeout)
-		if !hasAnswers() {
-			t.Error("no replica has answered after the primary had crashed")
-		}
+		c.choose("a")
+		c.wantDeduplicated(a, visits)
 	})
 }
 

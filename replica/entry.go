@@ -34,8 +34,9 @@ func readVote(r *varint.Reader) (v vote) {
 	return v
 }
 
-// The steps of a state transfer.  They are encoded as votes on marks that never exist, which
-// replicas of earlier releases ignore.
+// The steps of a state transfer.  They are encoded as votes on marks that never exist.
+//
+// Stored data: logs hold the steps in this encoding.
 const (
 	stepRequest uint64 = 1<<63 + iota // the member wants a snapshot
 	stepOffer                         // the member can save one
@@ -57,8 +58,10 @@ func readStep(e event) vote {
 	return readVote(newReader(e.data[1:]))
 }
 
-// firstBatch is the start of the batch numbers.  A lower number marks a batch from an earlier
-// release, which ran the object's interceptor when it applied a call instead of before logging it.
+// firstBatch is the start of the batch numbers.
+//
+// Stored data: a lower number marks a batch from an earlier release, which ran the object's
+// interceptor when it applied a call instead of before logging it.
 const firstBatch = 1 << 48
 
 // callsHead begins an event with calls.

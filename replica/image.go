@@ -8,7 +8,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/versions"
 )
 
-// stateFormat begins a snapshot, and a whole state in primary mode.  Every release reads it.
+// stateFormat begins a snapshot, and a whole state in primary mode.
 const stateFormat = 1
 
 // image is a [state] as it is saved.
@@ -29,8 +29,9 @@ func (m *image) encode() []byte {
 	return varint.AppendBytes(b, m.object)
 }
 
-// appendHead packs the build ID into the upper 32 bits of the checksum's field.  Releases up to 0.4
-// refuse further fields, but ignore those bits and write them as zeros.
+// appendHead packs the build ID into the upper 32 bits of the checksum's field.
+//
+// Stored data: those bits are zero in the states of releases up to 0.4.
 func (m *image) appendHead(b []byte) []byte {
 	return varint.AppendUint(b, uint64(m.time), uint64(m.build)<<32|uint64(m.sum))
 }

@@ -30,8 +30,7 @@ type primary struct {
 	// timeoutForHolder returns how long to wait for the holder, given by its URI, to answer a request for
 	// the primary role.
 	timeoutForHolder func(ctx context.Context, holder string) time.Duration
-	finishTimeout    time.Duration // time that accepted calls get to finish during a handover
-	negotiation      negotiation
+	finishTimeout    time.Duration              // time that accepted calls get to finish during a handover
 	uri              atomic.Pointer[python.URI] // nil until the replica has joined its group
 
 	id          memberID
@@ -49,9 +48,6 @@ type primary struct {
 	request     roleRequest
 	hasBorrowed atomic.Bool   // the name server had not chosen this replica at its last claim
 	lastHeard   atomic.Uint64 // number of the last request or heartbeat; zero once that is purged
-
-	allReadDeltas atomic.Bool   // the last verdict of the negotiation
-	wantsWhole    chan struct{} // size 1; signaled when some replica may be unable to read deltas
 
 	lock  chan struct{} // semaphore of size 1 that guards what follows; unlike a mutex, its wait can be canceled
 	state *state
@@ -84,8 +80,6 @@ func newPrimary(s *state, c config) *primary {
 	s.tracksReplies = true
 	p.accepted, p.finishTimeout = newRWLock(), defaultShutdownTimeout
 	p.timeoutForHolder = func(context.Context, string) time.Duration { return drainHeartbeatTimeout }
-	p.negotiation = negotiation{topic: c.snapshots, logger: c.logger, registered: make(chan python.URI, 1)}
-	p.wantsWhole = make(chan struct{}, 1)
 	p.gate = newGate(s, p.isLogged)
 	p.queue.wake = make(chan struct{}, 1)
 	p.readIndexer.log = c.log
@@ -94,7 +88,7 @@ func newPrimary(s *state, c config) *primary {
 }
 
 func (p *primary) start(ctx context.Context) (wait func() error) {
-	return p.run(ctx, &p.readIndexer, func() { p.queue.stop(errStopping) }, p.follow, p.work, p.followNegotiation, p.followHandovers)
+	return p.run(ctx, &p.readIndexer, func() { p.queue.stop(errStopping) }, p.follow, p.work, p.followHandovers)
 }
 
 // join waits until the replica has read the log.  It fails if the replica could not take over.
@@ -205,15 +199,13 @@ func (p *primary) work(ctx context.Context) error {
 		tick = ticker.C
 	}
 	for {
-		late, wantsWhole := false, false
+		late := false
 		select {
 		case <-p.queue.wake:
 		case err := <-p.unfit:
 			return err
 		case <-tick:
 			late = true
-		case <-p.wantsWhole:
-			wantsWhole = true
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
@@ -225,9 +217,6 @@ func (p *primary) work(ctx context.Context) error {
 			if err := p.save(ctx); err != nil {
 				p.logger.Error("acknowledged changes were lost", slog.Any("error", err))
 			}
-		}
-		if wantsWhole {
-			p.saveWhole(ctx)
 		}
 		p.exit()
 	}

@@ -17,13 +17,9 @@ func (p *primary) useGroup(ns *naming.Client, name string, opts *naming.ServeOpt
 	ready := opts.Ready
 	opts.Ready = func(uris map[string]python.URI) {
 		p.uri.Store(new(uris[name]))
-		p.negotiation.registered <- uris[name]
 		if ready != nil {
 			ready(uris)
 		}
-	}
-	p.negotiation.groupAfter = func(ctx context.Context, version uint64) (failover.Group, error) {
-		return ns.GroupAfter(ctx, name, version)
 	}
 	p.isChosen = func(ctx context.Context) (bool, error) {
 		g, err := ns.Group(ctx, name)
@@ -48,8 +44,9 @@ func (p *primary) ownURI() string {
 }
 
 // holderTimeout returns how long to wait for the holder of the primary role to answer a request.
-// holder is "" if the claim was purged or was written by an earlier release.  Any other member may
-// then be the holder.
+// holder is "" if the claim was purged.  Any other member may then be the holder.
+//
+// Stored data: the claims of early releases have no URI either.
 func holderTimeout(members []naming.MemberHealth, own, holder string) time.Duration {
 	if holder != "" && holder == own {
 		return 0 // this process has replaced the holder at the same URI

@@ -31,7 +31,11 @@ const (
 )
 
 // Snapshot readers ignore these events, which look like parts of a snapshot whose beginning was
-// purged.  A successor of release 0.4 knows only eventDraining and eventDrained.
+// purged.
+//
+// Stored data: the topic may also hold events that begin with 0, 3, 0, by which replicas of releases
+// up to 0.10 tell each other that they read deltas.  They are skipped, and their prefix must get no
+// other meaning.
 var (
 	eventDraining = varint.AppendUint(nil, 0, 1, 0)
 	eventDrained  = varint.AppendUint(nil, 0, 2, 0)
@@ -48,17 +52,7 @@ var errCallStillRuns = errors.New("a call still runs, and will run again at the 
 // retire implements engine.
 func (p *primary) retire(ctx context.Context, finish func()) error {
 	p.stopping.Store(true)
-	if err := p.handOver(ctx, finish); err != nil {
-		return err
-	}
-	// An earlier release may be about to replace this replica.  The primary writes a whole state when
-	// it sees that a standby has left the group.
-	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
-	defer cancel()
-	if err := p.awaitWhole(ctx); err != nil {
-		p.logger.Warn("the log ends with a state that releases up to 0.4 cannot read", slog.Any("error", err))
-	}
-	return nil
+	return p.handOver(ctx, finish)
 }
 
 // handOver gives up the role, if this replica has it.  finish waits for the accepted calls.
@@ -94,12 +88,9 @@ func (p *primary) handOver(ctx context.Context, finish func()) error {
 	return p.release(saving)
 }
 
-// release saves a whole state, which every release can read, and leaves the primary role vacant.
+// release saves the state, and leaves the primary role vacant.
 func (p *primary) release(ctx context.Context) error {
-	if p.isActive() && p.endsWithDelta() {
-		p.dirty = true
-	}
-	if err := p.saveAs(ctx, false); err != nil {
+	if err := p.save(ctx); err != nil {
 		return err
 	}
 	p.observed.Lock()

@@ -11,14 +11,11 @@ import (
 // save appends the state to the log, if it has changed.  The error is errStandby if another replica
 // has taken over.  An unsavable state is rolled back.  After other errors the replica must take over
 // again, which also rolls the state back.
-func (p *primary) save(ctx context.Context) error { return p.saveAs(ctx, p.mayWriteDeltas()) }
-
-// saveAs is like save, but writes a whole state unless mayBeDelta is set.
-func (p *primary) saveAs(ctx context.Context, mayBeDelta bool) error {
+func (p *primary) save(ctx context.Context) error {
 	if !p.dirty {
 		return nil
 	}
-	encoded, err := p.encodeState(mayBeDelta)
+	encoded, err := p.encodeState()
 	if err != nil && len(p.unsaved) > 0 {
 		encoded, err = p.rerunSavable()
 	}
@@ -53,18 +50,16 @@ func (p *primary) isPurgeDue() bool {
 
 // encodeState returns a delta if it can, and otherwise the whole state.  The log can only be purged
 // up to a whole state.
-func (p *primary) encodeState(mayBeDelta bool) ([]byte, error) {
+func (p *primary) encodeState() ([]byte, error) {
 	m, err := p.state.image()
 	if err != nil {
 		return nil, err
 	}
-	if mayBeDelta && !p.isPurgeDue() && m.isDeltaSmaller(p.state.newReplies) {
+	if !p.isPurgeDue() && m.isDeltaSmaller(p.state.newReplies) {
 		return m.encodeDelta(p.state.newReplies), nil
 	}
 	return m.encode(), nil
 }
-
-func (p *primary) mayWriteDeltas() bool { return p.allReadDeltas.Load() && !p.stopping.Load() }
 
 // appendState appends an encoded state in parts, and returns the number of the first.
 func (p *primary) appendState(ctx context.Context, encoded []byte) (first uint64, err error) {
@@ -106,53 +101,4 @@ func (p *primary) restoreSaved() error {
 		return err
 	}
 	return p.state.restore(state)
-}
-
-// endsWithDelta reports whether the last state in the log is one that earlier releases cannot read.
-func (p *primary) endsWithDelta() bool {
-	p.observed.Lock()
-	defer p.observed.Unlock()
-	return p.observed.state.merged != nil
-}
-
-// followNegotiation requests a save of the whole state as soon as a replica of an earlier release may
-// need it, without waiting for a call.
-func (p *primary) followNegotiation(ctx context.Context) error {
-	return p.negotiation.run(ctx, func(allReadDeltas bool) {
-		p.allReadDeltas.Store(allReadDeltas)
-		if !allReadDeltas {
-			select {
-			case p.wantsWhole <- struct{}{}:
-			default:
-			}
-		}
-	})
-}
-
-// saveWhole appends a whole state if the log ends with a delta and this replica is the primary.
-func (p *primary) saveWhole(ctx context.Context) {
-	if p.mayWriteDeltas() || !p.endsWithDelta() {
-		return
-	}
-	err := p.takeOver(ctx)
-	if err == nil {
-		p.dirty = true
-		err = p.save(ctx)
-	}
-	if err != nil && err != errStandby && ctx.Err() == nil {
-		p.logger.Warn("could not save a state that earlier releases can read", slog.Any("error", err))
-	}
-}
-
-// awaitWhole waits until the log does not end with a delta, or ctx ends.
-func (p *primary) awaitWhole(ctx context.Context) error {
-	for {
-		next := p.lastApplied() + 1
-		if !p.endsWithDelta() {
-			return nil
-		}
-		if err := p.waitApplied(ctx, next); err != nil {
-			return err
-		}
-	}
 }

@@ -10,6 +10,8 @@ import (
 
 // Bounds of the reply cache.  They determine the replicated state: changing one makes replicas of
 // the old and the new version diverge.
+//
+// Stored data: it also makes a stored log replay to another state.
 const (
 	sessionIdle    = int64(time.Hour)
 	maxSessions    = 100_000

@@ -142,7 +142,7 @@ func submit(ctx context.Context, e engine, numbers *failover.Numbers, m *expose.
 	if err != nil {
 		return nil, err
 	}
-	if !ok || m.Oneway { // released clients give up a one-way call's key as soon as it is sent
+	if !ok || m.Oneway { // clients give up a one-way call's key as soon as it is sent
 		number, p.end = numbers.Next()
 	}
 	p.setNumber(number)

@@ -155,7 +155,7 @@ func (s *state) call(ctx context.Context, c *call) (result any, err error) {
 	if !c.unintercepted || s.intercept == nil {
 		return m.Run(ctx, args)
 	}
-	// The interceptor may have refused this call when it was first applied.
+	// Stored data: the interceptor may have refused this call when it was first applied.
 	err = s.intercept(ctx, c.method, func(ctx context.Context) (err error) {
 		result, err = m.Run(ctx, args)
 		return err

@@ -158,7 +158,7 @@ func TestWrongModeWritesNothing(t *testing.T) {
 	})
 }
 
-// What the interceptor of an earlier release refused is in the log, and must stay refused.
+// Stored data: what the interceptor of an earlier release refused is in the log, and must stay refused.
 func TestInterceptorAtReplay(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
