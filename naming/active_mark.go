@@ -15,9 +15,8 @@ import (
 
 // activeMark tells the other members of an active/standby group that this one may be running calls.
 //
-// It is a lock, so nodes of earlier releases store it too.  Its value is the member's URI and its
-// drain timeout.  The renewals of its short lease are the heartbeats that distinguish a member that
-// is finishing its calls from a dead one.
+// It is a lock, whose value is the member's URI and its drain timeout.  The renewals of its short
+// lease are the heartbeats that distinguish a member that is finishing its calls from a dead one.
 type activeMark struct {
 	ns         *Client
 	group, uri string

@@ -22,8 +22,7 @@ import (
 // Handover in an active/standby group.  The nodes choose the active member, and clients follow at
 // once.  The members then do what replicas do (package replica): the old one finishes its calls and
 // gives the role up, and the new one holds its calls back until then, unless the old one is dead or
-// silent.  They communicate by an [activeMark].  A stock server or one of release 0.5 sets none, so
-// nobody waits for it.
+// silent.  They communicate by an [activeMark].  A stock server sets none, so nobody waits for it.
 
 const (
 	// settleTime is how long the old member keeps serving, so that clients learn of the change.  A

@@ -17,7 +17,6 @@ func (c *Client) Backup(ctx context.Context, w io.Writer, events bool) error {
 }
 
 // BackupStates is like [Client.Backup] without events, but includes the states of replicated objects.
-// A node before release 0.6 refuses it with a python.TypeError, before anything is written.
 func (c *Client) BackupStates(ctx context.Context, w io.Writer) error {
 	return c.backup(ctx, w, false, true)
 }

@@ -83,7 +83,7 @@ type Client struct {
 	leaderWatches *failover.Proxy    // long polls at the leader, see [WatchOptions].FromLeader
 	writes        *failover.Proxy    // Pyro.NameServer, for writes, which go to the leader
 	session       leaderwrite.Client // assigns idempotency keys and tracks the leader
-	legacy        atomic.Bool        // a stock or older node lacks the methods entry and register_all
+	legacy        atomic.Bool        // a stock name server lacks the methods entry and register_all
 
 	periodic *failover.Proxy // Pyro.NameServer, for callPeriodic
 	homeKey  string          // random key that pins periodic calls to one node

@@ -28,8 +28,8 @@ var (
 	// ErrLocked is returned by [Coordinator.Lock] if the lock is still held after
 	// [LockOptions].Wait.
 	ErrLocked = errors.New("naming: the lock is held by another client")
-	// ErrOldNodes is returned for a feature, such as leases, that needs all nodes to be upgraded
-	// first.
+	// ErrOldNodes is returned for a feature that needs all nodes to be upgraded first, or that a stock
+	// name server lacks, such as leases.
 	ErrOldNodes = errors.New("naming: a node of the cluster runs an earlier version")
 	// ErrNoNameServer is returned by [Locate] when no name server answers.
 	ErrNoNameServer = errors.New("naming: no name server answers")
@@ -74,7 +74,7 @@ func withSentinel(err error) error {
 	return err
 }
 
-// oldNodesIfNoMethod turns the error of a node that lacks the called method into [ErrOldNodes].
+// oldNodesIfNoMethod turns the error of a name server that lacks the called method into [ErrOldNodes].
 func oldNodesIfNoMethod(err error) error {
 	if errors.Is(err, python.AttributeError) {
 		return fmt.Errorf("%w, or it is a stock name server: update all nodes (%w)", ErrOldNodes, err)

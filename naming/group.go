@@ -50,11 +50,7 @@ func (c *Client) join(ctx context.Context, group string, uri python.URI, opts Jo
 	}
 	args := []any{group, uri.String(), opts.Member, opts.Zone, max(opts.Weight, 1), style}
 	if opts.Contract != nil {
-		member, err = c.joinWithContract(ctx, opts, args)
-		if !errors.Is(err, python.TypeError) && !errors.Is(err, ErrOldNodes) {
-			return member, err
-		}
-		// An older node does not know contracts.
+		return c.joinWithContract(ctx, opts, args)
 	}
 	err = c.write(ctx, "join", &member, append(args, leaseArgs(opts.Lease)...)...)
 	return member, err

@@ -55,7 +55,7 @@ type Lease struct {
 }
 
 // Grant returns a lease that lasts for ttl without a renewal.  ttl must be at least [MinTTL]; zero
-// means [DefaultTTL].  The error is [ErrOldNodes] if a node does not support leases.
+// means [DefaultTTL].  The error is [ErrOldNodes] at a stock name server, which has no leases.
 func (c *Coordinator) Grant(ctx context.Context, ttl time.Duration) (*Lease, error) {
 	return c.grant(ctx, &Lease{id: rand.Text(), ttl: ttl})
 }
@@ -139,7 +139,7 @@ func (l *Lease) Revoke(ctx context.Context) error {
 }
 
 // leaseArgs returns the optional last argument that attaches a lease to a call.  Without a lease it
-// is left out, so that stock and older name servers accept the call.
+// is left out, so that a stock name server accepts the call.
 func leaseArgs(l *Lease) []any {
 	if l == nil {
 		return nil

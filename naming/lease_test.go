@@ -194,16 +194,6 @@ func TestLeaseKeeps(t *testing.T) {
 	}
 }
 
-// While a node runs an earlier version there are no leases, and that is said.
-func TestNoLeasesYet(t *testing.T) {
-	t.Parallel()
-	n := startNode(t, newFakeStore())
-	c := newClient(t, ClientOptions{}, n.address)
-	if _, err := c.Grant(t.Context(), 0); !errors.Is(err, ErrOldNodes) {
-		t.Errorf("got %v, want %v", err, ErrOldNodes)
-	}
-}
-
 // A server whose lease was lost joins again by itself.
 func TestServeJoinsAgain(t *testing.T) {
 	t.Parallel()
@@ -236,40 +226,6 @@ func TestServeJoinsAgain(t *testing.T) {
 	}
 	if v := store.State.View(); v.Count() != 0 {
 		t.Errorf("%d names are left after the server has stopped", v.Count())
-	}
-}
-
-// A server that joined while a node ran an earlier version gets its lease when that is over.
-func TestLeaseAfterUpgrade(t *testing.T) {
-	t.Parallel()
-	store := newFakeStore()
-	n := startNode(t, store)
-	c := newClient(t, ClientOptions{}, n.address)
-	uri, err := python.ParseURI(uriA)
-	if err != nil {
-		t.Fatal(err)
-	}
-	leave, err := joinWithLease(t.Context(), c, map[string]newMember{"g": {uri: uri}}, time.Minute, time.Millisecond)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if g, ok := store.State.View().Group("g"); !ok || g.Members[0].Lease != "" {
-		t.Fatalf("before the upgrade: got %+v, want a member without a lease", g)
-	}
-	store.Latest(t)
-	for v, err := store.Next(t.Context(), 0); ; v, err = store.Next(t.Context(), v.Revision()) {
-		if err != nil {
-			t.Fatal(err)
-		}
-		if g, ok := v.Group("g"); ok && g.Members[0].Lease != "" {
-			break
-		}
-	}
-	if err := leave(t.Context()); err != nil {
-		t.Error(err)
-	}
-	if v := store.State.View(); v.Count() != 0 {
-		t.Errorf("%d names are left after the server has left", v.Count())
 	}
 }
 

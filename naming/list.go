@@ -67,11 +67,7 @@ type pastQuery struct {
 }
 
 func (q pastQuery) invoke(ctx context.Context, c *Client, read func(*core.Invocation) error) error {
-	err := invokeList(ctx, c, read, "list_at", q.revision, q.prefix, protocol.InBlocks)
-	if errors.Is(err, python.TypeError) && !errors.Is(err, errInterrupted) { // an earlier version lacks the last argument
-		err = invokeList(ctx, c, read, "list_at", q.revision, q.prefix)
-	}
-	return err
+	return invokeList(ctx, c, read, "list_at", q.revision, q.prefix, protocol.InBlocks)
 }
 
 // invokeList calls a method that lists names, and passes the result to read.

@@ -43,7 +43,7 @@ type Lock struct {
 	owned bool // the lease is for this lock alone
 
 	// The fields below are used only with a shared lease.
-	claim    string              // distinguishes this call from others with the lease; empty if the nodes are too old
+	claim    string              // distinguishes this call from others with the lease
 	requests *leaderwrite.Series // keeps a delayed request from claiming the lock after its release
 	turn     *lockTurn
 	release  sync.Once
@@ -156,9 +156,6 @@ func (c *Coordinator) claim(ctx context.Context, l *Lock, opts LockOptions, dead
 		switch {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
-		case first && l.claim != "" && lacksClaims(err):
-			l.claim = ""
-			return c.claim(ctx, l, opts, deadline)
 		case err != nil:
 			return err
 		case fence != nil:

@@ -48,43 +48,41 @@ func (s *slowStore) Apply(ctx context.Context, c fsm.Command) (fsm.Result, error
 
 func TestCallsThatGiveUpLeaveNoClaim(t *testing.T) {
 	t.Parallel()
-	for name, format := range map[string]uint8{"new nodes": fsm.Format, "some old nodes": 6, "an old node": 0} {
-		for seed := range uint64(8) {
-			t.Run(fmt.Sprintf("%s, seed %d", name, seed), func(t *testing.T) {
-				withLockRig(t, format, func(t *testing.T, r *lockRig) {
-					// The long poll of this waiter is an older call of the same client that stays in flight.
-					r.lock(r.shared)
-					waiting, stopWaiting := context.WithCancel(t.Context())
-					waiter := lockLater(waiting, r.client, "x", LockOptions{TTL: time.Hour})
-					time.Sleep(time.Second)
+	for seed := range uint64(8) {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			withLockRig(t, func(t *testing.T, r *lockRig) {
+				// The long poll of this waiter is an older call of the same client that stays in flight.
+				r.lock(r.shared)
+				waiting, stopWaiting := context.WithCancel(t.Context())
+				waiter := lockLater(waiting, r.client, "x", LockOptions{TTL: time.Hour})
+				time.Sleep(time.Second)
 
-					r.slow.delayFrom(seed)
-					random := rand.New(rand.NewPCG(seed, 1))
-					var callers sync.WaitGroup
-					for i := range 8 {
-						var holders atomic.Int32
-						for range 4 {
-							own := rand.New(rand.NewPCG(random.Uint64(), 0))
-							callers.Go(func() { r.lockImpatiently(fmt.Sprint("job", i), own, &holders) })
-						}
+				r.slow.delayFrom(seed)
+				random := rand.New(rand.NewPCG(seed, 1))
+				var callers sync.WaitGroup
+				for i := range 8 {
+					var holders atomic.Int32
+					for range 4 {
+						own := rand.New(rand.NewPCG(random.Uint64(), 0))
+						callers.Go(func() { r.lockImpatiently(fmt.Sprint("job", i), own, &holders) })
 					}
-					callers.Wait()
-					time.Sleep(time.Minute)
+				}
+				callers.Wait()
+				time.Sleep(time.Minute)
 
-					for l := range r.store.State.View().Locks("job") {
-						t.Errorf("%s is still claimed, although every call has given up or unlocked", l.Name)
-					}
-					stopWaiting()
-					<-waiter
-				})
+				for l := range r.store.State.View().Locks("job") {
+					t.Errorf("%s is still claimed, although every call has given up or unlocked", l.Name)
+				}
+				stopWaiting()
+				<-waiter
 			})
-		}
+		})
 	}
 }
 
 func TestCallsThatShareALeaseUseTheirSessionAgain(t *testing.T) {
 	t.Parallel()
-	withLockRig(t, fsm.Format, func(t *testing.T, r *lockRig) {
+	withLockRig(t, func(t *testing.T, r *lockRig) {
 		sessions := make(map[string]bool)
 		for range 10 {
 			if err := r.lock(r.shared).Unlock(t.Context()); err != nil {

@@ -7,16 +7,15 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/deadline"
 )
 
 // This file implements locks on a lease that the caller supplies, which several Lock calls may share.
 //
-// A lease has one claim of a lock at most.  The calls of this program take turns at it, which works
-// with nodes of any release.  Each call also gives its claim an id, by which newer nodes distinguish
-// it from the claim of another program with the same lease.
+// A lease has one claim of a lock at most.  The calls of this program take turns at it.  Each call
+// also gives its claim an id, by which the nodes distinguish it from the claim of another program with
+// the same lease.
 //
 // A call that gives up sends its release while its request for the lock may still be on its way.  If
 // that request were applied afterwards, nobody would ever release the lock.  So all requests of one
@@ -44,12 +43,6 @@ func (l *Lock) withClaim(args ...any) []any {
 	return append(args, l.claim)
 }
 
-// lacksClaims reports whether err comes from a cluster with a node that does not support claim ids.
-// Such a node rejects the extra argument.
-func lacksClaims(err error) bool {
-	return errors.Is(err, ErrOldNodes) || errors.Is(err, python.TypeError)
-}
-
 // takeTurn waits until no other call of this program claims the lock with the lease.
 func (l *Lock) takeTurn(ctx context.Context, isLimited bool, until time.Time) error {
 	if err := context.Cause(l.lease.life); err != nil {
@@ -62,8 +55,7 @@ func (l *Lock) takeTurn(ctx context.Context, isLimited bool, until time.Time) er
 		l.lease.turns.leave(turn)
 		return err
 	}
-	// Wait for the previous call's release.  On old nodes, which have no claim ids, it could
-	// otherwise end this call's claim.
+	// Wait for the previous call's release, since the lease has that call's claim until then.
 	if previous := turn.previous; previous != nil {
 		select {
 		case <-previous.done:
@@ -85,7 +77,7 @@ func (l *Lock) unlockShared(ctx context.Context) error {
 	ctx, cancelBounded := l.lease.client.opts.bounded(ctx)
 	defer cancelBounded()
 	// The id keeps this request from releasing the claim of a later call.
-	if release.hasFailed() && l.claim != "" {
+	if release.hasFailed() {
 		return l.lease.client.write(ctx, "unlock", nil, l.withClaim(l.name, l.lease.id)...)
 	}
 	select {

@@ -31,21 +31,13 @@ type lockRig struct {
 	shared  LockOptions
 }
 
-// withLockRig runs f against a cluster of a log format.  Format 0 stands for a node of a release
-// whose methods take no id of a claim.
-func withLockRig(t *testing.T, format uint8, f func(t *testing.T, r *lockRig)) {
+// withLockRig runs f against one node, in simulated time.
+func withLockRig(t *testing.T, f func(t *testing.T, r *lockRig)) {
 	synctest.Test(t, func(t *testing.T) {
 		t.Cleanup(func() { time.Sleep(time.Minute) })
-		r := &lockRig{t: t, network: simnet.New(1, time.Millisecond), store: newFakeStore()}
-		r.store.Do(t, fsm.Command{Kind: fsm.KindSetFormat, Format: max(format, 1)})
+		r := &lockRig{t: t, network: simnet.New(1, time.Millisecond), store: newFakeStore().Latest(t)}
 		r.slow.Store = r.store
 		r.servant = nameserver.NewServer(&r.slow, nameserver.ServerOptions{}).Servant()
-		for i, m := range r.servant.Methods {
-			if format == 0 && (m.Name == "lock" || m.Name == "unlock") {
-				r.servant.Methods[i].Params = m.Params[:len(m.Params)-1]
-				r.servant.Methods[i].Func = func(ctx context.Context, args []any) (any, error) { return m.Func(ctx, append(args, "")) }
-			}
-		}
 		r.startNode()
 		r.client = newClient(t, ClientOptions{Proxy: core.ProxyOptions{Dial: r.network.Start("127.0.2.1").Dial}}, "127.0.1.1")
 		lease, err := r.client.Grant(t.Context(), time.Hour)
@@ -89,42 +81,38 @@ func (r *lockRig) expectHolder(fence uint64) {
 
 func TestCallsThatShareALeaseExcludeEachOther(t *testing.T) {
 	t.Parallel()
-	for name, format := range map[string]uint8{"new nodes": fsm.Format, "some old nodes": 6, "an old node": 0} {
-		t.Run(name, func(t *testing.T) {
-			withLockRig(t, format, func(t *testing.T, r *lockRig) {
-				first := r.lock(r.shared)
-				for _, wait := range []time.Duration{-1, time.Second} {
-					if _, err := r.client.Lock(t.Context(), "x", LockOptions{Lease: r.shared.Lease, Wait: wait}); !errors.Is(err, ErrLocked) {
-						t.Fatalf("Wait %v: got %v, want %v", wait, err, ErrLocked)
-					}
-				}
-				r.expectHolder(first.Fence)
+	withLockRig(t, func(t *testing.T, r *lockRig) {
+		first := r.lock(r.shared)
+		for _, wait := range []time.Duration{-1, time.Second} {
+			if _, err := r.client.Lock(t.Context(), "x", LockOptions{Lease: r.shared.Lease, Wait: wait}); !errors.Is(err, ErrLocked) {
+				t.Fatalf("Wait %v: got %v, want %v", wait, err, ErrLocked)
+			}
+		}
+		r.expectHolder(first.Fence)
 
-				waiting := lockLater(t.Context(), r.client, "x", r.shared)
-				if err := first.Unlock(t.Context()); err != nil {
-					t.Fatal(err)
-				}
-				second := <-waiting
-				if second.err != nil || second.lock.Fence <= first.Fence {
-					t.Fatalf("got %+v, %v, want a fencing token above %d", second.lock, second.err, first.Fence)
-				}
-				if err := first.Unlock(t.Context()); err != nil {
-					t.Error(err)
-				}
-				r.expectHolder(second.lock.Fence)
-				second.lock.Unlock(t.Context())
+		waiting := lockLater(t.Context(), r.client, "x", r.shared)
+		if err := first.Unlock(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		second := <-waiting
+		if second.err != nil || second.lock.Fence <= first.Fence {
+			t.Fatalf("got %+v, %v, want a fencing token above %d", second.lock, second.err, first.Fence)
+		}
+		if err := first.Unlock(t.Context()); err != nil {
+			t.Error(err)
+		}
+		r.expectHolder(second.lock.Fence)
+		second.lock.Unlock(t.Context())
 
-				r.contend()
-				r.expectHolder(0)
-				turns := &r.shared.Lease.turns
-				turns.mu.Lock()
-				defer turns.mu.Unlock()
-				if n := len(turns.byName); n != 0 {
-					t.Errorf("%d turns are left", n)
-				}
-			})
-		})
-	}
+		r.contend()
+		r.expectHolder(0)
+		turns := &r.shared.Lease.turns
+		turns.mu.Lock()
+		defer turns.mu.Unlock()
+		if n := len(turns.byName); n != 0 {
+			t.Errorf("%d turns are left", n)
+		}
+	})
 }
 
 // contend has goroutines take the lock, of which every other one gives up at some point.
@@ -169,7 +157,7 @@ func (r *lockRig) contend() {
 func TestProgramsThatShareALeaseExcludeEachOther(t *testing.T) {
 	t.Parallel()
 	for _, id := range []string{"", "other"} {
-		withLockRig(t, fsm.Format, func(t *testing.T, r *lockRig) {
+		withLockRig(t, func(t *testing.T, r *lockRig) {
 			lease := r.shared.Lease.ID()
 			otherLocks := func(wait float64) (fence uint64) {
 				var got *uint64
@@ -215,7 +203,7 @@ func TestProgramsThatShareALeaseExcludeEachOther(t *testing.T) {
 
 func TestUnlockOfSharedLeaseOutlastsOutage(t *testing.T) {
 	t.Parallel()
-	withLockRig(t, fsm.Format, func(t *testing.T, r *lockRig) {
+	withLockRig(t, func(t *testing.T, r *lockRig) {
 		first := r.lock(r.shared)
 		r.daemon.Close()
 		if err := first.Unlock(t.Context()); err == nil {
@@ -230,7 +218,7 @@ func TestUnlockOfSharedLeaseOutlastsOutage(t *testing.T) {
 
 func TestRefusedUnlockCanBeRepeated(t *testing.T) {
 	t.Parallel()
-	withLockRig(t, fsm.Format, func(t *testing.T, r *lockRig) {
+	withLockRig(t, func(t *testing.T, r *lockRig) {
 		var denies atomic.Bool
 		for i, m := range r.servant.Methods {
 			if m.Name != "unlock" {
@@ -262,7 +250,7 @@ func TestRefusedUnlockCanBeRepeated(t *testing.T) {
 
 func TestElectionLoopOutlastsOutage(t *testing.T) {
 	t.Parallel()
-	withLockRig(t, fsm.Format, func(t *testing.T, r *lockRig) {
+	withLockRig(t, func(t *testing.T, r *lockRig) {
 		candidate := LockOptions{Value: "host1"}
 		office := r.lock(candidate)
 		r.daemon.Close()
@@ -295,7 +283,7 @@ func TestWaiterOutlastsOutage(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withLockRig(t, fsm.Format, func(t *testing.T, r *lockRig) {
+			withLockRig(t, func(t *testing.T, r *lockRig) {
 				r.lock(r.shared)
 				waiting := lockLater(t.Context(), r.client, "x", LockOptions{TTL: 5 * time.Minute})
 				time.Sleep(time.Second)

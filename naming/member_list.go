@@ -21,7 +21,7 @@ type groupReply struct {
 	Name    string         `pyro:"name"`
 	Version uint64         `pyro:"version"`
 	Members []MemberHealth `pyro:"members"`
-	// Replicated says that the members are the nodes.  Nodes of release 0.5 and earlier never set it.
+	// Replicated says that the members are the nodes.
 	Replicated bool `pyro:"replicated"`
 
 	Token   string          `pyro:"token"` // empty if no delta can follow this reply

@@ -2,9 +2,7 @@ package naming
 
 import (
 	"context"
-	"errors"
 	"sync"
-	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
@@ -12,7 +10,18 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/deadline"
 )
 
-// MemberStats are the statistics of one member of a group; docs/status.md lists the fields.
+// MemberStats are the statistics of one member of a group:
+//
+//	struct {
+//		Group, URI string
+//		Total      struct{ ... } // the member's latest report, with counters such as Calls and Errors
+//
+//		Calls, Errors, Refused float64 // per second, over about half a minute
+//		Mean                   float64 // milliseconds per call, likewise
+//
+//		Problem  string // "failing", "hung", "slow", or empty
+//		Evidence string // describes the problem
+//	}
 type MemberStats = memberstats.Member
 
 // MemberStats returns the statistics that the members of a group have reported.  An empty name
@@ -71,16 +80,12 @@ func (m *meters) start(ctx context.Context, ns *Client, uris map[string]python.U
 	ctx, cancel := context.WithCancel(ctx)
 	var loop sync.WaitGroup
 	loop.Go(func() {
-		for pause := memberstats.Interval; deadline.Sleep(ctx, pause); {
-			pause = memberstats.Interval
+		for deadline.Sleep(ctx, memberstats.Interval) {
 			for group, uri := range uris {
 				stats := m.objects[group].TakeMessage()
 				stats.Report = memberstats.AddSerial(ctx, stats.Report)
 				// The next report makes up for a lost one.
-				err := ns.nodes.Tell(ctx, "report_stats", group, uri.String(), stats)
-				if errors.Is(err, python.AttributeError) {
-					pause = 15 * time.Second // nodes of an earlier release lack the method
-				}
+				_ = ns.nodes.Tell(ctx, "report_stats", group, uri.String(), stats)
 			}
 		}
 	})

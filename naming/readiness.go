@@ -3,7 +3,6 @@ package naming
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -105,9 +104,6 @@ func (r *readiness) report(ctx context.Context) {
 		if err := r.ns.callPeriodic(ctx, "report", nil, group, uri.String(), map[string]any{"unready": r.problem}); err != nil {
 			failed = err
 		}
-	}
-	if errors.Is(failed, python.AttributeError) {
-		failed = ErrOldNodes
 	}
 	if failed != nil && !r.unreported && ctx.Err() == nil {
 		r.logger.Warn("the health check has no effect: its result cannot be reported", slog.Any("error", failed))

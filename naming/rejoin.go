@@ -87,8 +87,7 @@ func (c *Client) rejoin(ctx context.Context, l *Lease, failing map[memberKey]boo
 	}
 	var missing [][2]string
 	if err := c.callPeriodic(ctx, "missing_members", &missing, asked); err != nil {
-		// An older node lacks the method.  Other failures also affect the lease, which reports
-		// them.
+		// The failure also affects the lease, which reports it.
 		c.opts.Logger.Debug("memberships were not checked", slog.Any("error", err))
 		return
 	}

@@ -34,7 +34,7 @@ func (c *Client) resolveAt(ctx context.Context, uri python.URI) (python.URI, err
 	if !lacksSecret {
 		return resolved, err
 	}
-	if c.isOwnRefusal(ctx, uri, err) {
+	if c.isOwnRefusal(ctx, err) {
 		return c.Resolve(ctx, bare)
 	}
 	return python.URI{}, fmt.Errorf("%w: %s got no secret, since it is not known to be one of this client's nodes", err, location)
@@ -58,18 +58,14 @@ func (c *Client) resolveWithoutSecret(ctx context.Context, location string, uri 
 	return other.Resolve(ctx, uri)
 }
 
-// isOwnRefusal reports whether a node of this client's cluster has refused it at the location of uri.
-func (c *Client) isOwnRefusal(ctx context.Context, uri python.URI, refusal error) bool {
+// isOwnRefusal reports whether a refusal comes from a node of this client's cluster.
+func (c *Client) isOwnRefusal(ctx context.Context, refusal error) bool {
+	id, ok := namerules.NodeIDOf(refusal)
+	if !ok {
+		return false
+	}
 	nodes, _ := c.Nodes(ctx) // While they do not answer, they could not resolve the name either.
-	if id, ok := namerules.NodeIDOf(refusal); ok {
-		return slices.ContainsFunc(nodes, func(node NodeInfo) bool { return node.ID == id })
-	}
-	// Nodes up to release 0.7 do not give their id.
-	var advertised []string
-	for _, node := range nodes {
-		advertised = append(advertised, node.PyroAddress)
-	}
-	return c.isAliasOf(ctx, uri, advertised)
+	return slices.ContainsFunc(nodes, func(node NodeInfo) bool { return node.ID == id })
 }
 
 // isAliasOf reports whether the location of uri has the port of one of the addresses, and its host or IP address.

@@ -13,10 +13,10 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming/nameserver"
 )
 
-// startExpecting starts a name server that fails the test at any other handshake.  Like a node of
-// release 0.7, it refuses the question for its id, unless it expects that.  Its cluster also has the
-// nodes in peers.
-func startExpecting(t *testing.T, handshake string, peers ...NodeInfo) *core.Daemon {
+// startExpecting starts a name server that fails the test at any other handshake.  Like a node, it
+// refuses the question for its id with that id, unless it expects the question.  Its cluster also has
+// the nodes in peers.
+func startExpecting(t *testing.T, id, handshake string, peers ...NodeInfo) *core.Daemon {
 	d := namingtest.Listen(t, core.DaemonOptions{ValidateHandshake: func(_ context.Context, got any) (any, error) {
 		if got == handshake {
 			return "hello", nil
@@ -24,13 +24,13 @@ func startExpecting(t *testing.T, handshake string, peers ...NodeInfo) *core.Dae
 		if got != namerules.NodeIDRequest {
 			t.Errorf("got the handshake %q, want %q", got, handshake)
 		}
-		return nil, errors.New("access denied")
+		return nil, namerules.NodeIDReply(id)
 	}})
 	server := nameserver.NewServer(newFakeStore(), nameserver.ServerOptions{URI: d.URI(ObjectID)})
 	nodes := expose.Method{Name: "nodes", Func: func(context.Context, []any) (any, error) {
 		listed := []any{}
 		for _, peer := range peers {
-			listed = append(listed, map[string]any{"pyro": peer.PyroAddress})
+			listed = append(listed, map[string]any{"id": peer.ID})
 		}
 		return listed, nil
 	}}
@@ -46,9 +46,9 @@ func startExpecting(t *testing.T, handshake string, peers ...NodeInfo) *core.Dae
 func TestResolveSendsSecretOnlyToOwnNodes(t *testing.T) {
 	t.Parallel()
 	const secret = "joe:0123456789abcdef"
-	peer := startExpecting(t, secret).Addr().String()
-	own := startExpecting(t, secret, NodeInfo{PyroAddress: peer}).Addr().String()
-	foreign := startExpecting(t, namerules.NodeIDRequest)
+	peer := startExpecting(t, "peer", secret).Addr().String()
+	own := startExpecting(t, "own", secret, NodeInfo{ID: "peer"}).Addr().String()
+	foreign := startExpecting(t, "foreign", namerules.NodeIDRequest)
 	alias := strings.NewReplacer("127.0.0.1", "localhost").Replace
 	credentials := func(context.Context) (any, error) { return secret, nil }
 

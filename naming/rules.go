@@ -39,7 +39,7 @@ func (o *Operator) Rules(ctx context.Context) (Rules, error) {
 
 // SetRules replaces the cluster's ACL.  An empty text restores the default.  If revision is neither
 // 0 nor that of the current ACL, the error is [ErrConflict].  An ACL that would deny the caller
-// further changes is refused.  The error is [ErrOldNodes] if a node does not support ACLs.
+// further changes is refused.  The error is [ErrOldNodes] at a stock name server, which has no ACL.
 func (o *Operator) SetRules(ctx context.Context, text string, revision uint64) error {
 	return oldNodesIfNoMethod(o.client.session.Change(ctx, func(ctx context.Context) error {
 		return o.client.read(ctx, "set_rules", nil, text, revision)

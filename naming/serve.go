@@ -8,14 +8,12 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/host"
-	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/deadline"
 )
 
 // ServeOptions configure [Serve].  The zero value is useful.
@@ -210,7 +208,7 @@ func publish(ctx context.Context, objects map[string]any, options map[string]exp
 		checks.check(ctx) // check before joining, since a new member counts as ready until it reports
 	}
 	if opts.Group.Lease == nil && opts.TTL >= 0 {
-		leave, err = joinWithLease(ctx, ns, members, opts.TTL, time.Minute)
+		leave, err = joinWithLease(ctx, ns, members, opts.TTL)
 	} else {
 		// Leave even after an error: a join may have succeeded although its reply was lost.
 		leave = func(ctx context.Context) error { return leaveAll(ctx, ns, members) }
@@ -233,47 +231,15 @@ type newMember struct {
 
 // joinWithLease joins the groups under a lease.  The returned function leaves them, and must be
 // called even after an error.
-//
-// While older nodes keep the cluster from granting leases, the objects join without one, and
-// joinWithLease tries again after each pause.
-func joinWithLease(ctx context.Context, ns *Client, members map[string]newMember, ttl, pause time.Duration) (func(context.Context) error, error) {
-	keep := func(ctx context.Context) (end func(context.Context) error, err error) {
-		return ns.Keep(ctx, ttl, func(ctx context.Context, l *Lease) error {
-			return joinAll(ctx, ns, members, l)
-		})
-	}
-	end, err := keep(ctx)
-	if err == nil {
-		return end, nil
-	}
-	// Leave even after an error: a join may have succeeded although its reply was lost.
-	leave := func(ctx context.Context) error { return leaveAll(ctx, ns, members) }
-	if !errors.Is(err, ErrOldNodes) {
-		return leave, err
-	}
-	if err := joinAll(ctx, ns, members, nil); err != nil {
-		return leave, err
-	}
-	waiting, stop := context.WithCancel(context.WithoutCancel(ctx))
-	var upgrade sync.WaitGroup
-	upgrade.Go(func() {
-		for deadline.Sleep(waiting, pause) {
-			switch end, err := keep(waiting); {
-			case err == nil:
-				leave = end
-				return
-			case !errors.Is(err, ErrOldNodes):
-				// Revoking the failed lease may have removed members.  If this fails too, the next
-				// attempt restores them.
-				_ = joinAll(waiting, ns, members, nil)
-			}
-		}
+func joinWithLease(ctx context.Context, ns *Client, members map[string]newMember, ttl time.Duration) (func(context.Context) error, error) {
+	end, err := ns.Keep(ctx, ttl, func(ctx context.Context, l *Lease) error {
+		return joinAll(ctx, ns, members, l)
 	})
-	return func(ctx context.Context) error {
-		stop()
-		upgrade.Wait()
-		return leave(ctx)
-	}, nil
+	if err != nil {
+		// Leave even after an error: a join may have succeeded although its reply was lost.
+		return func(ctx context.Context) error { return leaveAll(ctx, ns, members) }, err
+	}
+	return end, nil
 }
 
 // joinAll adds each object to the group with its name.  l may be nil.

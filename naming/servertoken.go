@@ -2,7 +2,6 @@ package naming
 
 import (
 	"context"
-	"errors"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/client/servertoken"
@@ -54,12 +53,8 @@ type ACLSurvey struct {
 	Unchecked   map[string][]string `pyro:"unchecked"`   // the node had no time left for these
 }
 
-// SurveyACL is like [Operator.Unenforced], but sets the objects apart that were not checked.  Nodes up
-// to release 0.8 count those as unconfirmed.
+// SurveyACL is like [Operator.Unenforced], but sets the objects apart that were not checked.
 func (o *Operator) SurveyACL(ctx context.Context, group string) (s ACLSurvey, err error) {
 	err = o.client.call(ctx, o.client.patientAdmin, "survey_acl", &s, group)
-	if errors.Is(err, python.AttributeError) {
-		s.Unconfirmed, err = o.Unenforced(ctx, group)
-	}
-	return s, err
+	return s, oldNodesIfNoMethod(err)
 }

@@ -12,7 +12,7 @@ import (
 type ChangesReply struct {
 	Revision uint64
 	Changes  []ChangeRecord
-	Cluster  string // id of the cluster that the revisions belong to; empty from nodes of release 0.7 and earlier
+	Cluster  string // id of the cluster that the revisions belong to; empty until the cluster has one
 }
 
 // ChangeRecord is a naming.Change on the wire.
