@@ -54,7 +54,7 @@ type ClientOptions struct {
 	SameCluster bool
 	// SameTopics is like SameCluster, for single topics. Once [Client.TopicStatus] has succeeded for
 	// a topic, its removal makes TopicStatus, reads, and appends without a delay fail with
-	// [ErrUnknownTopic], even if a new topic has the same name. It needs nodes of release 0.6.
+	// [ErrUnknownTopic], even if a new topic has the same name.
 	SameTopics bool
 	// SilenceTimeout is the keepalive timeout: the client fails over when a node has answered
 	// neither calls nor pings for this long. Zero means 2 s. Within one network, 300 ms is enough.

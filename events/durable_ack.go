@@ -46,13 +46,13 @@ func (s *DurableSubscription) Ack(ctx context.Context, events ...Event) error {
 		return nil
 	}
 	s.mu.Lock()
-	s.active = time.Now()
+	now := time.Now()
 	b := s.nextBatchLocked()
 	for i := range events {
 		e := &events[i]
 		o := outcome{group: e.groupToken()}
 		b.numbers[o] = append(b.numbers[o], e.Number)
-		s.finishLocked(e)
+		s.finishLocked(e, now)
 	}
 	s.mu.Unlock()
 	ctx, cancel := s.settlingContext(ctx)
@@ -92,13 +92,13 @@ func (s *DurableSubscription) nextBatchLocked() *ackBatch {
 }
 
 // finishLocked notes that the program is done with an event.
-func (s *DurableSubscription) finishLocked(e *Event) {
+func (s *DurableSubscription) finishLocked(e *Event, now time.Time) {
 	h := s.held[e.Number]
 	if !h.isRunning() || !s.isCurrentLocked(e) {
 		return
 	}
 	if h.inBody {
-		h = s.newHold(h.attempt, false, s.active)
+		h = s.newHold(h.attempt, false, now)
 	}
 	h.finished, h.failure = e.groupToken() != "", nil
 	s.held[e.Number] = h
@@ -151,9 +151,7 @@ func (s *DurableSubscription) send(ctx context.Context, o outcome, numbers []uin
 		args = append(args, protocol.AppendHolds(nil, []protocol.Hold{{Offset: numbers[0], Attempt: o.failure.attempt}}))
 		args = append(args, o.failure.args...)
 	}
-	if o.group != "" {
-		args = append(args, o.group)
-	}
+	args = append(args, o.group)
 	if o.failure != nil && o.failure.class != "" {
 		args = append(args, o.failure.class)
 	}

@@ -46,10 +46,9 @@ func jobBackoff(first time.Duration, attempt int) time.Duration {
 // the attempt and the delay survive a change of leader. Like [DurableSubscription.Ack], it works
 // after ctx has ended.
 //
-// It changes nothing if the event was acknowledged, or has gone to a later attempt. The error wraps
-// [errors.ErrUnsupported] if the cluster had nodes of releases before 0.5 when it delivered the
-// event. If no leader answers in time, Retry returns an error, and the subscriber gives the event back
-// when a leader is back.
+// It changes nothing if the event was acknowledged, or has gone to a later attempt. If no leader
+// answers in time, Retry returns an error, and the subscriber gives the event back when a leader is
+// back.
 func (s *DurableSubscription) Retry(ctx context.Context, event Event, delay time.Duration) error {
 	if err := checkRetryDelay("the delay", delay); err != nil {
 		return err
@@ -68,26 +67,18 @@ func (s *DurableSubscription) retry(ctx context.Context, e *Event, delay time.Du
 	if err := s.checkAttempt(e); err != nil {
 		return err
 	}
-	if e.groupToken() == "" { // nodes before release 0.6 take no further arguments
-		return s.giveBack(ctx, "retry_events", e, nil, delay.Seconds())
-	}
 	return s.giveBack(ctx, "retry_events", e, cause, delay.Seconds(), errorText(cause))
 }
 
 // Reject makes an event a dead letter at once, because no further attempt can succeed. The letter has
 // the text of cause as its error. Like [DurableSubscription.Ack], it works after ctx has ended.
 //
-// It changes nothing if the event was acknowledged, or is dead already. The error wraps
-// [errors.ErrUnsupported] if the cluster had nodes of releases before 0.6 when it delivered the
-// event, and the subscriber then still has the event. If no leader answers in time, Reject returns an
-// error, and the subscriber rejects the event when a leader is back. After any other error the event
-// may come again.
+// It changes nothing if the event was acknowledged, or is dead already. If no leader answers in time,
+// Reject returns an error, and the subscriber rejects the event when a leader is back. After any other
+// error the event may come again.
 func (s *DurableSubscription) Reject(ctx context.Context, event Event, cause error) error {
 	if err := s.checkAttempt(&event); err != nil {
 		return err
-	}
-	if event.groupToken() == "" {
-		return errNeedsUpgrade
 	}
 	return s.giveBack(ctx, "reject_events", &event, cause, errorText(cause))
 }
@@ -138,7 +129,7 @@ func (s *DurableSubscription) returnUnfinished() {
 	clear(s.held)
 	group := s.conn.group
 	s.mu.Unlock()
-	if len(holds) == 0 || group == "" {
+	if len(holds) == 0 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), returnTimeout)

@@ -61,9 +61,7 @@ func (h hold) describe(offset uint64, now time.Time) protocol.Hold {
 // An outage is no error for an event that [DurableSubscription.All] holds. Extend then waits up to 30 s
 // once, and returns nil. The next leader learns of the progress.
 //
-// The error wraps [ErrNotHeld] if it is too late, and the program should then give up the work. It
-// wraps [errors.ErrUnsupported] if the cluster had nodes of releases before 0.5 when it delivered
-// the event.
+// The error wraps [ErrNotHeld] if it is too late, and the program should then give up the work.
 func (s *DurableSubscription) Extend(ctx context.Context, event Event) error {
 	if err := s.checkAttempt(&event); err != nil {
 		return err
@@ -144,7 +142,6 @@ func (s *DurableSubscription) renew(e *Event) (*leaderConn, protocol.Hold, bool)
 	// detects a hung job.
 	h = s.newHold(e.Attempt, h.inBody, now)
 	s.held[e.Number] = h
-	s.active = now
 	return s.conn, h.describe(e.Number, now), true
 }
 
@@ -175,10 +172,8 @@ func (s *DurableSubscription) checkAttempt(e *Event) error {
 	switch {
 	case s.ctx.Err() != nil:
 		return core.ErrClosed
-	case e.Number == 0 || e.Topic != s.topic:
+	case e.Number == 0 || e.Topic != s.topic || e.Attempt <= 0:
 		return &core.LocalError{Err: fmt.Errorf("events: the event is not from a durable subscription to %s", quoted(s.topic))}
-	case e.Attempt <= 0:
-		return &core.LocalError{Err: fmt.Errorf("events: %s: %w", protocol.NeedsUpgrade, errors.ErrUnsupported)}
 	}
 	return nil
 }

@@ -65,7 +65,7 @@ type pollReply struct {
 // the subscription.
 func (s *DurableSubscription) follow(conn *leaderConn, wait *backoff.Backoff) error {
 	for {
-		p := s.nextPoll(conn)
+		p := s.nextPoll()
 		if s.ctx.Err() != nil {
 			return core.ErrClosed
 		}
@@ -89,7 +89,7 @@ func (s *DurableSubscription) follow(conn *leaderConn, wait *backoff.Backoff) er
 // event that needs longer than AckWait on a slow link would be dropped and fetched for ever.
 func (s *DurableSubscription) rescueLate(conn *leaderConn, p *pollRequest, answer *pollReply) {
 	now := time.Now()
-	if len(answer.events) == 0 || answer.events[0].Attempt == 0 || !s.hasExpired(p.sent, now) {
+	if len(answer.events) == 0 || !s.hasExpired(p.sent, now) {
 		return
 	}
 	first := &answer.events[0]
@@ -106,14 +106,14 @@ func (s *DurableSubscription) hasExpired(renewed, now time.Time) bool {
 }
 
 // nextPoll waits until the program wants events, or a report on the held events is due.
-func (s *DurableSubscription) nextPoll(conn *leaderConn) pollRequest {
+func (s *DurableSubscription) nextPoll() pollRequest {
 	var report <-chan time.Time
 	for due := false; ; {
 		s.mu.Lock()
 		now := time.Now()
 		maps.DeleteFunc(s.held, func(_ uint64, h hold) bool { return h.isOver(now) })
 		s.dropExpiredLocked(now)
-		unwanted := s.closing || s.isTooSlowLocked(conn, now)
+		unwanted := s.closing || s.isTooSlowLocked(now)
 		if unwanted && len(s.buffer) > 0 {
 			s.dropBufferLocked()
 			due = true
@@ -147,12 +147,8 @@ func (s *DurableSubscription) nextPoll(conn *leaderConn) pollRequest {
 	}
 }
 
-// isTooSlowLocked reports whether the prefetched events should go to other subscribers. A node
-// without receipts counts that as a delivery attempt, so there it happens only if the program hangs.
-func (s *DurableSubscription) isTooSlowLocked(conn *leaderConn, now time.Time) bool {
-	if !conn.receipts {
-		return now.Sub(s.active) > s.opts.AckWait
-	}
+// isTooSlowLocked reports whether the prefetched events should go to other subscribers.
+func (s *DurableSubscription) isTooSlowLocked(now time.Time) bool {
 	return s.prefetch.contended && now.Sub(s.arrived) >= prefetchAge
 }
 
@@ -191,9 +187,7 @@ func (s *DurableSubscription) poll(conn *leaderConn, p pollRequest) (*pollReply,
 	call.Args.Int(p.most)
 	call.Args.Bytes(protocol.AppendRanges(nil, p.buffered))
 	call.Args.Float64(wait.Seconds())
-	if conn.receipts {
-		call.Args.Bytes(protocol.AppendRanges(nil, protocol.RangesOf(p.received)))
-	}
+	call.Args.Bytes(protocol.AppendRanges(nil, protocol.RangesOf(p.received)))
 	if err := conn.proxy.Invoke(ctx, call); err != nil {
 		return nil, clientError(s.topic, err)
 	}
@@ -202,13 +196,8 @@ func (s *DurableSubscription) poll(conn *leaderConn, p pollRequest) (*pollReply,
 		return nil, err
 	}
 	var answer pollReply
-	if conn.receipts {
-		answer.contended, answer.notes = protocol.ParseNotes(r)
-	}
-	var attempts []int
-	if conn.attempts {
-		attempts = protocol.ParseAttempts(r)
-	}
+	answer.contended, answer.notes = protocol.ParseNotes(r)
+	attempts := protocol.ParseAttempts(r)
 	if err := r.Err(); err != nil {
 		return nil, err
 	}
@@ -253,7 +242,7 @@ func (s *DurableSubscription) add(p pollRequest, answer *pollReply) {
 // sendReceipts reports events that the program has received, between two polls. A failure costs
 // the events one more attempt at most.
 func (c *leaderConn) sendReceipts(ctx context.Context, received []fsm.Range) {
-	if c.receipts && len(received) > 0 {
+	if len(received) > 0 {
 		_ = c.proxy.Call(ctx, "confirm_receipt", nil, c.key, protocol.AppendRanges(nil, received))
 	}
 }

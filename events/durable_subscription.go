@@ -81,7 +81,6 @@ type DurableSubscription struct {
 	acked    map[uint64]bool  // events acknowledged since the current poll was sent
 	more     notify.Broadcast // woken when there is something for Next
 	waiting  int              // calls of Next that wait
-	active   time.Time        // when the program last called Next or Ack
 	arrived  time.Time        // when the last events came
 	renewed  time.Time        // send time of the last request that renewed the hold on buffer
 	terminal error            // why the subscription has ended
@@ -113,7 +112,7 @@ func (c *Client) SubscribeDurable(ctx context.Context, topic, name string, o Dur
 		return nil, err
 	}
 	s := &DurableSubscription{c: c, topic: topic, name: name, opts: o, holdsBodies: holdsBodies, progress: make(chan struct{}, 1), acks: make(chan struct{}, 1),
-		held: map[uint64]hold{}, confirm: map[uint64]bool{}, active: time.Now(), arrived: time.Now()}
+		held: map[uint64]hold{}, confirm: map[uint64]bool{}, arrived: time.Now()}
 	s.ctx, s.cancel = context.WithCancelCause(c.ctx)
 	ctx, cancel := c.withLifetime(ctx, openTimeout)
 	defer cancel()
@@ -136,13 +135,9 @@ func (c *Client) SubscribeDurable(ctx context.Context, topic, name string, o Dur
 
 // leaderConn is a subscriber's session at the leader.
 type leaderConn struct {
-	proxy    *sharedProxy
-	key      string
-	receipts bool // the node accepts receipts; those of earlier releases do not
-	attempts bool // the node sends the numbers of attempts
-	// group identifies the cluster and this incarnation of the consumer group. It is empty while the
-	// cluster has nodes of releases before 0.6.
-	group string
+	proxy *sharedProxy
+	key   string
+	group string // identifies the cluster and this incarnation of the consumer group
 }
 
 // Unsubscribe removes a durable subscription, and reports whether there was one.
@@ -266,7 +261,6 @@ func (s *DurableSubscription) openAt(ctx context.Context, node python.URI, optio
 	var answer struct {
 		Leader, Key, Group string
 		Held               []byte
-		Receipts, Attempts bool
 	}
 	held, running, group := s.holds()
 	sent := time.Now()
@@ -277,7 +271,6 @@ func (s *DurableSubscription) openAt(ctx context.Context, node python.URI, optio
 	if err == nil && answer.Key != "" {
 		retained, err := protocol.ParseRanges(answer.Held)
 		conn.key, conn.group = answer.Key, answer.Group
-		conn.receipts, conn.attempts = answer.Receipts, answer.Attempts
 		s.resume(conn, retained, sent)
 		return conn, leader, err
 	}
@@ -391,7 +384,6 @@ func (s *DurableSubscription) next(ctx context.Context, forBody bool) (Event, er
 		}
 		s.mu.Lock()
 		s.waiting--
-		s.active = time.Now()
 		s.mu.Unlock()
 		if err != nil {
 			return Event{}, err
@@ -404,9 +396,9 @@ func (s *DurableSubscription) next(ctx context.Context, forBody bool) (Event, er
 func (s *DurableSubscription) pop(forBody bool) (e Event, more <-chan struct{}, err error) {
 	defer s.signalProgress()
 	s.mu.Lock()
-	s.active = time.Now()
+	now := time.Now()
 	err = s.terminal
-	s.dropExpiredLocked(s.active)
+	s.dropExpiredLocked(now)
 	if s.closing || s.ctx.Err() != nil {
 		err = core.ErrClosed
 	}
@@ -421,8 +413,8 @@ func (s *DurableSubscription) pop(forBody bool) (e Event, more <-chan struct{}, 
 	}
 	e, s.buffer[0] = s.buffer[0], Event{}
 	s.buffer = s.buffer[1:]
-	inBody := forBody && s.holdsBodies && e.Attempt > 0 // nodes before 0.5 cannot extend an event
-	s.held[e.Number] = s.newHold(e.Attempt, inBody, s.active)
+	inBody := forBody && s.holdsBodies
+	s.held[e.Number] = s.newHold(e.Attempt, inBody, now)
 	if forBody {
 		s.bodies++
 	}

@@ -46,10 +46,12 @@ type Event struct {
 	// the count.
 	Lost uint64
 	// Attempt is the number of this delivery to a durable subscription, from 1. It is zero for other
-	// events, and while the cluster has nodes of releases before 0.5.
+	// events.
 	Attempt int
-	// Letter says why an event of a dead-letter topic is there. It is nil for other events, for
-	// those from [Client.Subscribe], and for letters that releases before 0.6 have written.
+	// Letter says why an event of a dead-letter topic is there. It is nil for other events, and for
+	// those from [Client.Subscribe].
+	//
+	// Stored data: it is also nil for letters that releases before 0.6 have written.
 	Letter *DeadLetter
 
 	group      *string // the token of the cluster and consumer group that have delivered it, or nil
@@ -65,7 +67,7 @@ type DeadLetter struct {
 }
 
 // groupToken returns the token with which the event was delivered. It is empty if the event is not
-// from a durable subscription, or if the cluster had nodes of releases before 0.6.
+// from a durable subscription, such as one from [Client.Read].
 func (e *Event) groupToken() string {
 	if e.group == nil {
 		return ""

@@ -2,9 +2,7 @@ package events
 
 import (
 	"context"
-	"errors"
 
-	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
 )
 
@@ -46,12 +44,10 @@ const (
 var ProblemKinds = protocol.ProblemKinds
 
 // Problems returns the problems of the durable subscriptions whose topics the caller may subscribe
-// to. A node of a release without these health checks reports none.
+// to.
 func (c *Client) Problems(ctx context.Context) (list []Problem, err error) {
 	ctx, cancel := c.withLifetime(ctx, 0)
 	defer cancel()
-	if err = c.readers.Call(ctx, "subscription_problems", &list); errors.Is(err, python.AttributeError) {
-		return nil, nil
-	}
+	err = c.readers.Call(ctx, "subscription_problems", &list)
 	return list, err
 }

@@ -14,11 +14,11 @@ type Requeued struct {
 // in their topic. Repeating or interrupting the call neither duplicates nor loses a job.
 //
 // Unless id is empty, it selects the letter that has this ID, or the letters of the job that has it.
-// Letters that releases before 0.6 have written are requeued only by their ID, since a program may
-// have published them again.
 //
-// It retries until ctx ends. After an error, the result counts what was done until then. The error
-// wraps [errors.ErrUnsupported] while the cluster has nodes of releases before 0.6.
+// Stored data: letters that releases before 0.6 have written are requeued only by their ID, since a
+// program may have published them again.
+//
+// It retries until ctx ends. After an error, the result counts what was done until then.
 func (c *Client) Requeue(ctx context.Context, topic, name, id string) (Requeued, error) {
 	var total Requeued
 	// The first call changes nothing. It fixes the range of letters, so that a job which dies again
@@ -30,7 +30,7 @@ func (c *Client) Requeue(ctx context.Context, topic, name, id string) (Requeued,
 			Requeued, Skipped, Old int
 		}
 		if err := c.write(ctx, topic, "requeue_events", &page, name, id, first, last); err != nil {
-			return total, explainMissingMethod(err)
+			return total, err
 		}
 		total.Jobs += page.Requeued
 		total.Earlier += page.Skipped

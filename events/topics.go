@@ -93,7 +93,7 @@ type SubscriptionStatus struct {
 	Timeout   float64 `pyro:"timeout"`   // seconds that the node waits for a callback to return; zero means no limit
 
 	Waiting     uint64 `pyro:"waiting"`      // events that are delayed, or wait for a retry
-	DeadLetters uint64 `pyro:"dead_letters"` // its letters that were neither requeued nor purged, since release 0.6
+	DeadLetters uint64 `pyro:"dead_letters"` // its letters that were neither requeued nor purged
 }
 
 // NewEvent is an event to append to a durable topic.
@@ -140,8 +140,7 @@ func (c *Client) Purge(ctx context.Context, topic string, before uint64) (purged
 // one. It retries until they are committed or ctx ends, and never writes them twice.
 //
 // The error wraps [ErrUnknownTopic] or [ErrDiskFull] if the topic rejected the events, and
-// [ErrOverloaded] if ctx ended while the nodes refused them. For an event with a Delay, it wraps
-// [errors.ErrUnsupported] while the cluster has nodes of releases before 0.6.
+// [ErrOverloaded] if ctx ended while the nodes refused them.
 func (c *Client) Append(ctx context.Context, topic string, events ...NewEvent) (last uint64, err error) {
 	return c.AppendAt(ctx, topic, 0, events...)
 }
@@ -161,20 +160,15 @@ func (c *Client) AppendAt(ctx context.Context, topic string, next uint64, events
 	if slices.ContainsFunc(events, func(e NewEvent) bool { return e.Delay != 0 }) {
 		return c.appendDelayed(ctx, nodes, topic, next, encoded, events)
 	}
-	err = c.session.Change(ctx, func(ctx context.Context) error {
-		if created, ok := c.created.Load(topic); ok {
-			err := c.call(ctx, nodes, topic, "append_events", &last, next, encoded, created)
-			if !errors.Is(err, python.TypeError) { // a node before release 0.6 does not take created
-				return err
-			}
-		}
-		return c.call(ctx, nodes, topic, "append_events", &last, next, encoded)
-	})
+	args := []any{next, encoded}
+	if created, ok := c.created.Load(topic); ok {
+		args = append(args, created)
+	}
+	err = c.session.Change(ctx, func(ctx context.Context) error { return c.call(ctx, nodes, topic, "append_events", &last, args...) })
 	return last, err
 }
 
-// appendDelayed appends events with delays. It calls a method that nodes before release 0.6 lack, so
-// an old node fails the call instead of ignoring the delays.
+// appendDelayed appends events with delays.
 func (c *Client) appendDelayed(ctx context.Context, nodes *failover.Proxy, topic string, next uint64, encoded []byte, events []NewEvent) (last uint64, err error) {
 	delays := make([]time.Duration, len(events))
 	for i := range events {
@@ -187,7 +181,7 @@ func (c *Client) appendDelayed(ctx context.Context, nodes *failover.Proxy, topic
 	err = c.session.Change(ctx, func(ctx context.Context) error {
 		return c.call(ctx, nodes, topic, "store_events", &reply, next, encoded, protocol.AppendDelays(nil, delays))
 	})
-	return reply[0], explainMissingMethod(err)
+	return reply[0], err
 }
 
 // TopicStatus returns the state of a durable topic. The read is linearizable: it reflects every
@@ -263,11 +257,7 @@ func (c *Client) readOnce(ctx context.Context, topic string, from uint64, maxByt
 	if created, ok := c.created.Load(topic); ok {
 		args = append(args, created)
 	}
-	err := c.call(ctx, c.readers, topic, "read_events", &encoded, args...)
-	if errors.Is(err, python.TypeError) { // a node before release 0.6 takes neither the request for letters nor created
-		err = c.call(ctx, c.readers, topic, "read_events", &encoded, from, wait.Seconds(), cluster, maxBytes)
-	}
-	if err != nil {
+	if err := c.call(ctx, c.readers, topic, "read_events", &encoded, args...); err != nil {
 		return nil, err
 	}
 	return parseEvents(topic, encoded)
@@ -322,17 +312,6 @@ func clientError(topic string, err error) error {
 		return &ConflictError{topic, uint64(last)}
 	}
 	return markOverloaded(err)
-}
-
-// errNeedsUpgrade is the error for delays, Reject and Requeue at nodes before release 0.6.
-var errNeedsUpgrade = &core.LocalError{Err: fmt.Errorf("events: %s: %w", protocol.JobsNeedUpgrade, errors.ErrUnsupported)}
-
-// explainMissingMethod turns the AttributeError of a node before release 0.6 into errNeedsUpgrade.
-func explainMissingMethod(err error) error {
-	if errors.Is(err, python.AttributeError) {
-		return errNeedsUpgrade
-	}
-	return err
 }
 
 // markOverloaded adds [ErrOverloaded] to the error of a call that a node refused for that reason.

@@ -1,7 +1,7 @@
 // Package protocol holds what the event client and the broker must agree on: the encodings of
 // events, batches and acknowledgements, the limits, and the error codes. It does no I/O.
 //
-// Released clients and nodes speak these encodings, so none of them may change.
+// Clients and nodes of the previous release speak these encodings too, so they may only be extended.
 package protocol
 
 import "time"
