@@ -39,7 +39,7 @@
 // carry deterministic idempotency keys ([failover.Number]), derived from the agent, the object, the
 // method, the number of saved states, and the count of such calls since.  Objects that deduplicate
 // run each call once, and refuse calls of earlier steps.  An agent whose sender has chosen its id
-// begins above the steps of all earlier agents ([Host.firstStep]).
+// begins above the steps of all earlier agents ([record].FirstStep).
 //
 // # Rejected designs
 //
@@ -47,8 +47,6 @@
 //     entries. So a state above 1 KiB goes to a durable topic, and the entry points to it. Most
 //     agents change little of a large state at each host, so only a patch is stored
 //     ([Host.storeState]).
-//   - A random number in the record, to tell agents with the same id apart: a host of 0.7 would
-//     ignore it, and so repeat the calls of an adopted agent with other keys.
 //   - Messages between hosts: with the entries as the only channel, there is no moment at which an
 //     agent is at two hosts or at none.
 package agents

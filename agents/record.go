@@ -19,7 +19,7 @@ const (
 	atTag     = "agents:at:"     // followed by the name of the host
 	recordTag = "agents:record:" // followed by the record as JSON
 
-	firstStepTag = "agents:first-step" // marks a host that knows [record].FirstStep
+	firstStepTag = "agents:first-step" // a host of 0.10 sets [record].FirstStep only while all hosts have this tag
 )
 
 // Status is the lifecycle state of an agent.
@@ -58,12 +58,16 @@ type record struct {
 	Based int64 `json:"based,omitempty"`
 	Patch blob  `json:"patch,omitzero"`
 
-	// FirstStep is the Step at which the agent was sent; see [Host.firstStep].  A host of 0.7 drops
-	// it, so idempotency keys must not depend on it.
+	// FirstStep is the Step at which the agent was sent; see [Host.send].
+	//
+	// Stored data: records that a host of 0.7 or earlier has written lack it, so idempotency keys must
+	// not depend on it.
 	FirstStep uint64 `json:"first_step,omitempty"`
 
-	// CodeStored is the time at which Code was stored.  A new agent has none, and a host of 0.7
-	// drops it.  Saved then stands in for it.
+	// CodeStored is the time at which Code was stored.  A new agent has none, and Saved then stands
+	// in for it.
+	//
+	// Stored data: records that a host of 0.7 or earlier has written have none either.
 	CodeStored int64 `json:"code_stored,omitempty"`
 
 	at string // the host; stored in a tag of its own

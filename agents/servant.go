@@ -117,7 +117,9 @@ func (h *Host) send(ctx context.Context, args []any) (_ any, err error) {
 		return nil, err
 	}
 	if mayBeReused {
-		if r.FirstStep, err = h.firstStep(ctx); err != nil {
+		// The calls of a new agent must not look like retries of a removed one with the same id.  No
+		// agent has reached the name server's revision, since every step of every agent raises it.
+		if r.FirstStep, err = h.names.Revision(ctx); err != nil {
 			return nil, err
 		}
 		r.Step = r.FirstStep
@@ -133,24 +135,6 @@ func (h *Host) send(ctx context.Context, args []any) (_ any, err error) {
 		return nil, python.ValueError.New("there is an agent %s already, or the host has just lost its lease", id)
 	}
 	return id, err
-}
-
-// firstStep returns a step that no removed agent has reached, so that the calls of a new agent with
-// the same id do not look like retries.  The name server's revision is such a step, since every step
-// of every agent raises it.
-//
-// It returns 0 while a host of 0.7 runs, which would tell the agent that it has saved that often.
-func (h *Host) firstStep(ctx context.Context) (uint64, error) {
-	hosts, err := h.names.List(ctx, naming.Query{All: []string{hostTag}})
-	if err != nil {
-		return 0, err
-	}
-	for _, host := range hosts {
-		if !slices.Contains(host.Tags, firstStepTag) {
-			return 0, nil
-		}
-	}
-	return h.names.Revision(ctx)
 }
 
 // stateOf returns a state as JSON.

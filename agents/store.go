@@ -134,7 +134,7 @@ func store(ctx context.Context, c *events.Client, topic string, data []byte) (bl
 // the time of S2, but its blocks are smaller than the largest module.
 func compress(buf, data []byte) ([]byte, error) {
 	if len(data) > minlz.MaxBlockSize {
-		//lint:ignore SA1019 earlier releases read no other format for so large a block
+		//lint:ignore SA1019 hosts of 0.10 read no other format for so large a block
 		return s2.Encode(nil, data), nil
 	}
 	return minlz.Encode(buf, data, minlz.LevelSuperFast)
@@ -145,6 +145,7 @@ func expand(block []byte) ([]byte, error) {
 	if len(block) > 0 && block[0] == 0 { // an S2 block begins with its length, which is not 0
 		return minlz.Decode(nil, block)
 	}
+	// Stored data: early releases wrote S2 blocks of every size.
 	return s2.Decode(nil, block)
 }
 

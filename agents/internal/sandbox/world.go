@@ -111,6 +111,8 @@ func (v *visit) ask(f func() ([]byte, error)) ([]byte, error) {
 }
 
 // exportWorld makes the host functions available to all modules of a runtime.
+//
+// Stored data: the modules of stored agents import them, so their names and signatures must stay.
 func exportWorld(ctx context.Context, r wazero.Runtime) error {
 	b := r.NewHostModuleBuilder(Module)
 	i32 := []api.ValueType{api.ValueTypeI32}
