@@ -265,7 +265,7 @@ const file_bench_proto_rawDesc = "" +
 	"EchoString\x12\v.bench.Text\x1a\v.bench.Text\x12)\n" +
 	"\tEchoBytes\x12\r.bench.Binary\x1a\r.bench.Binary\x12%\n" +
 	"\x04Note\x12\r.bench.Number\x1a\f.bench.Empty(\x01\x12'\n" +
-	"\bReceived\x12\f.bench.Empty\x1a\r.bench.NumberB=Z;github.com/pyro-cluster/pyro-cluster/loadtest/bench/benchpbb\x06proto3"
+	"\bReceived\x12\f.bench.Empty\x1a\r.bench.NumberBFZDgithub.com/pyro-cluster/pyro-cluster/loadtest/bench/internal/benchpbb\x06proto3"
 
 var (
 	file_bench_proto_rawDescOnce sync.Once
