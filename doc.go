@@ -26,6 +26,7 @@
 //   - [github.com/pyro-cluster/pyro-cluster/metrics] and [github.com/pyro-cluster/pyro-cluster/tracing]
 //     add Prometheus and OpenTelemetry.
 //
-// Most other packages are parts of a node, of the load tester or of the command line.  The manual
-// begins with a server in docs/objects.md, and with a client in docs/go-clients.md.
+// The packages cluster, cluster/backups, fsm, naming/nameserver, events/broker, core/pipeline and
+// loadtest are parts of the product, whose API may change in any release.  The manual begins with a
+// server in docs/objects.md, and with a client in docs/go-clients.md.
 package pyrocluster

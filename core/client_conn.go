@@ -205,8 +205,7 @@ func (c *clientConn) connected(m wire.Message, validate func(any) error) error {
 	c.mux, c.peerLimit = c.offersMux() && m.HasAbility(wire.AbilityMux), m.MaxBytes()
 	c.stableIDs = m.HasAnnotation(callmeta.IDAnnotation)
 	c.goServer = m.HasAnnotation(wire.AnnotationMaxBytes)
-	isReplicated := c.goServer && c.members.methods.named("pc_set_state") != nil // Nodes of 0.7 send no PCFW.
-	c.isNode = strings.HasPrefix(c.object, "Pyro.") || isReplicated || m.HasAnnotation(annotationForwarded)
+	c.isNode = strings.HasPrefix(c.object, "Pyro.") || m.HasAnnotation(annotationForwarded)
 	c.deadlines = c.goServer || m.HasAnnotation(wire.AnnotationDeadline)
 	c.cancels = m.HasAnnotation(wire.AnnotationCancel)
 	if v := c.proxy.visitor; v != nil {

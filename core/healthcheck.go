@@ -17,9 +17,9 @@ const objectSeparator = "\n"
 // CheckHealth is Ping for a monitor that keeps its connection.  It reports whether the server
 // confirms that it accepts new connections, has room for them, and has all these objects.
 //
-// False does not mean unhealthy, since stock servers and releases before 0.7 never confirm.  The
-// monitor should then close the proxy, and check with a new connection.  It should make no calls
-// with the proxy, because a server that shuts down does not wait for them.
+// False does not mean unhealthy, since stock servers never confirm.  The monitor should then close
+// the proxy, and check with a new connection.  It should make no calls with the proxy, because a
+// server that shuts down does not wait for them.
 func (p *Proxy) CheckHealth(ctx context.Context, objects ...string) (confirmed bool, err error) {
 	question := noCallMeta.with(wire.AnnotationHealthCheck, []byte(strings.Join(objects, objectSeparator)))
 	err = p.with(ctx, true, func(taken conn) error {

@@ -212,7 +212,7 @@ func (o *observation) fails(object string, e *python.Exception) {
 		return
 	}
 	o.outcome, o.err = CallException, e
-	// The denial may come from a released server, which names the object only in the text.
+	// A denial names its object only in its text.
 	if e.Is(python.PermissionError) && strings.Contains(e.Text(), " may not call:"+object+".") {
 		o.metered.Deny()
 	}

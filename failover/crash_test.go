@@ -91,7 +91,7 @@ func TestResetOfLongIdleMemberIsNoCrash(t *testing.T) {
 }
 
 // servePredict serves an object on loopback, whose method calls onCall.
-func servePredict(t *testing.T, id string, opts core.DaemonOptions, onCall func(*core.Daemon), others ...expose.Method) (*core.Daemon, python.URI) {
+func servePredict(t *testing.T, id string, opts core.DaemonOptions, onCall func(*core.Daemon)) (*core.Daemon, python.URI) {
 	t.Helper()
 	d, err := core.Listen("127.0.0.1:0", opts)
 	if err != nil {
@@ -101,7 +101,7 @@ func servePredict(t *testing.T, id string, opts core.DaemonOptions, onCall func(
 		onCall(d)
 		return nil, nil
 	}}
-	uri, err := d.Register(id, &expose.Servant{Class: "Model", Methods: append(others, predict)}, expose.Options{})
+	uri, err := d.Register(id, &expose.Servant{Class: "Model", Methods: []expose.Method{predict}}, expose.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -114,7 +114,7 @@ func servePredict(t *testing.T, id string, opts core.DaemonOptions, onCall func(
 func TestWhichEndOfServerIsCrash(t *testing.T) {
 	t.Parallel()
 	for _, plain := range []bool{false, true} {
-		for _, kind := range []string{"crash", "stopping", "node", "node of 0.7", "router"} {
+		for _, kind := range []string{"crash", "stopping", "node", "router"} {
 			t.Run(fmt.Sprintf("%s, plain=%v", kind, plain), func(t *testing.T) {
 				var proxy atomic.Pointer[Proxy]
 				var first python.URI
@@ -123,9 +123,6 @@ func TestWhichEndOfServerIsCrash(t *testing.T) {
 					_, first = servePredict(t, "model", core.DaemonOptions{}, func(d *core.Daemon) { d.Close() })
 				case "node":
 					_, first = servePredict(t, "Pyro.NameServer", core.DaemonOptions{}, func(d *core.Daemon) { d.Close() })
-				case "node of 0.7":
-					restore := expose.Method{Name: "pc_set_state", Func: func(context.Context, []any) (any, error) { return nil, nil }}
-					_, first = servePredict(t, "model", core.DaemonOptions{}, func(d *core.Daemon) { d.Close() }, restore)
 				case "stopping":
 					_, first = servePredict(t, "model", core.DaemonOptions{}, func(d *core.Daemon) {
 						member := proxy.Load().view.Load().candidates[0]

@@ -10,7 +10,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/once"
 )
 
-// NumberAnnotation is the id of the annotation that carries a call's [Number].
+// NumberAnnotation, "PCSQ", is the id of the annotation that carries a call's [Number].
 const NumberAnnotation = once.Annotation
 
 // MaxUnderWay is how far the sequence numbers of a session may run ahead of its oldest call in
@@ -19,7 +19,11 @@ const MaxUnderWay = callmeta.SequenceWindow
 
 // Number is the idempotency key of a call: it is unique, and the same in every retry.  A server
 // that remembers results by Number deduplicates retries, and so runs each call once (Raft thesis,
-// 6.3).
+// 6.3).  Its fields are:
+//
+//	Session  [16]byte // random
+//	Sequence uint64   // position of the call in its session, from 1
+//	Floor    uint64   // calls of the session with lower numbers are never sent again
 type Number once.Number
 
 // NumberOf returns the idempotency key of a served call; ok is false if the call has none.

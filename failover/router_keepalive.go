@@ -85,7 +85,7 @@ func (k *keepalive) isSilent(ctx context.Context) bool {
 		k.noticed = time.Now()
 	}
 	isDraining := time.Since(k.noticed) < evidence.DrainTimeout
-	// A closed port is an excuse too, because a member of an old release drains without notices.
+	// A closed port is an excuse too, because a stock server stops without notices.
 	if isDraining || evidence.Of(err) != evidence.None {
 		k.excused = max(k.excused, g.now())
 		return false

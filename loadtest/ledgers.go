@@ -26,7 +26,7 @@ const markTimeout = time.Second
 // Neither a member's id nor its address identifies its ledger: a restarted server may change both, and
 // keep the file.  So each member gets one call whose id is a mark, which it writes to its ledger like
 // any other.  The marks in a ledger then name the members that have used it.  This needs no support
-// from the servers, so it works with those of every release.
+// from the servers.
 type remoteLedgers struct {
 	run  uint64 // the run id in marks, which differs from the run id in calls
 	open func(python.URI) core.Caller

@@ -2,6 +2,8 @@
 // server answers them in the order in which they were sent.
 //
 // It is for programs that impose one order on the calls of many clients.  Others use [core.Proxy].
+//
+// It is a part of the product, and its API may change in any release.
 package pipeline
 
 import (

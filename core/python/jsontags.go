@@ -10,7 +10,9 @@ import (
 )
 
 // Many structs have json tags already, and their authors expect those to name and hide fields on the
-// wire too.  Heeding them would break running programs and stored events, so they only cause a warning.
+// wire too.  They only cause a warning.
+//
+// Stored data: durable events and logged calls hold structs under the names that ignore those tags.
 
 var checkedFieldCache sync.Map // maps reflect.Type to []Field
 

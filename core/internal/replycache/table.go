@@ -68,7 +68,7 @@ const (
 	stateSmall   // the reply is in record.small
 	stateLarge   // the reply is in the block for large replies
 	stateLost    // the call ran, but its reply was too large for the table
-	stateEvicted // the call ran, but its reply has made room for others; releases up to 0.7 read this as stateLost
+	stateEvicted // the call ran, but its reply has made room for others
 
 	stateBits = 8
 )

@@ -8,7 +8,7 @@ import (
 )
 
 // Annotation carries a URI in a request of members or members_after.  The answer may then leave out
-// the members with other URIs.  Nodes of release 0.6 and earlier list them all the same.
+// the members with other URIs.
 const Annotation = "PCMU"
 
 // With returns a context whose member lookups ask only for the members with the given URI.

@@ -40,8 +40,10 @@ func (r *Report) hasMissedSLO() bool {
 	return slices.ContainsFunc(r.SLO, func(c Check) bool { return !c.OK })
 }
 
-// causesOfFailure returns why the run has failed.  Releases up to 0.8 did not record that, so for their
-// reports it returns what the other fields show.
+// causesOfFailure returns why the run has failed.
+//
+// Stored data: reports of releases up to 0.8 do not record that, so it returns what their other fields
+// show.
 func (r *Report) causesOfFailure() []string {
 	if r.OK || len(r.FailedBy) > 0 {
 		return r.FailedBy

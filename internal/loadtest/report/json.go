@@ -152,7 +152,9 @@ func read(r io.Reader, limit int64) (*Report, error) {
 	return rep, nil
 }
 
-// cutShortProblem matches the problems by which releases up to 0.7 marked a run that was cut short.
+// cutShortProblem matches the problems of a run that was cut short.
+//
+// Stored data: reports of releases up to 0.7 have no other sign of that.
 var cutShortProblem = regexp.MustCompile(`^(generator \d+: )*(cut short|the run could not be finished)`)
 
 // checkSchema checks the schema field alone.  It runs first, since a file of another schema may not

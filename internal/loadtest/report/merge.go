@@ -27,8 +27,9 @@ import (
 // times, and a spike lasts from its earliest start to its latest end.
 // Environment, command, seed and start are those of the first report.  Baselines are
 // left out, as they ran on the generators one by one.  The conditions of the SLO are evaluated anew
-// for the sum.  The sum is OK if they hold and no generator had a problem that failed its run.  Up to
-// release 0.8, that is assumed of any report that is not OK and has problems.
+// for the sum.  The sum is OK if they hold and no generator had a problem that failed its run.
+//
+// Stored data: a report of a release up to 0.8 counts as failed by a problem if it is not OK and has one.
 func Merge(reports ...*Report) (*Report, error) {
 	if len(reports) == 0 {
 		return nil, errors.New("report: merge: there is no report")

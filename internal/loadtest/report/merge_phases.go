@@ -64,8 +64,9 @@ func hasSeveralInjectors(reports []*Report) bool {
 	return first >= 0 && slices.ContainsFunc(reports[first+1:], isInjector)
 }
 
-// offsetFrom returns how much later than that of another run the recording began.  Reports of releases up
-// to 0.7 know only when their commands started, which is not exact.
+// offsetFrom returns how much later than that of another run the recording began.
+//
+// Stored data: reports of releases up to 0.7 know only when their commands started, which is not exact.
 func (r *Report) offsetFrom(other *Report) (offset time.Duration, isExact bool) {
 	if r.RecordingStarted.IsZero() || other.RecordingStarted.IsZero() {
 		return r.Started.Sub(other.Started), false

@@ -22,7 +22,9 @@ type Report struct {
 	Run     string    `json:"run"`            // run id, which is part of each call id: 16 hexadecimal digits
 	Name    string    `json:"name,omitempty"` // the scenario's name
 	Started time.Time `json:"started"`
-	// RecordingStarted is the moment from which the times within the run count.  Reports of releases up to 0.7 lack it.
+	// RecordingStarted is the moment from which the times within the run count.
+	//
+	// Stored data: reports of releases up to 0.7 lack it.
 	RecordingStarted time.Time    `json:"recording_started,omitzero"`
 	Command          []string     `json:"command"`
 	Environment      Environment  `json:"environment"`
@@ -48,10 +50,11 @@ type Report struct {
 	// ledger could not be read, or the run was cut short.
 	Problems []string `json:"problems"`
 	// Warnings say why the run proves less than it seems to.  They never fail it.
-	Warnings  []string   `json:"warnings,omitempty"`
-	CutShort  bool       `json:"cut_short,omitempty"` // an error or a signal ended the load or the checks
-	OK        bool       `json:"ok"`                  // every Check holds, and no problem fails the run
-	FailedBy  []string   `json:"failed_by,omitempty"` // "slo", "rate" or "problem"; reports of releases up to 0.8 lack it
+	Warnings []string `json:"warnings,omitempty"`
+	CutShort bool     `json:"cut_short,omitempty"` // an error or a signal ended the load or the checks
+	OK       bool     `json:"ok"`                  // every Check holds, and no problem fails the run
+	// Stored data: reports of releases up to 0.8 lack FailedBy.
+	FailedBy  []string   `json:"failed_by,omitempty"` // "slo", "rate" or "problem"
 	Intervals []Interval `json:"intervals"`
 }
 
@@ -91,7 +94,9 @@ type Load struct {
 	Generators  int      `json:"generators"` // 1; more after a merge
 	// Clients are the libraries that made the calls, such as "python-asyncio"; none means Go's.
 	Clients []string `json:"clients,omitempty"`
-	// From and To are the span in which all generators made load.  Both are 0 in reports of releases up to 0.7.
+	// From and To are the span in which all generators made load.
+	//
+	// Stored data: both are 0 in reports of releases up to 0.7.
 	From float64 `json:"from_s,omitempty"`
 	To   float64 `json:"to_s,omitempty"`
 }
@@ -178,7 +183,9 @@ type Interval struct {
 	Rate  float64 `json:"rate"`
 	Counts
 	// OpenGapMS is the whole length of the longest gap that was open at To.  It is nil unless a phase or
-	// the span of a fault ends there.  Merged reports, and those of releases up to 0.8, lack it.
+	// the span of a fault ends there.  Merged reports lack it.
+	//
+	// Stored data: so do those of releases up to 0.8.
 	OpenGapMS *float64 `json:"open_gap_ms,omitempty"`
 }
 
@@ -209,7 +216,9 @@ type Fault struct {
 	Unrecovered []string `json:"unrecovered,omitempty"`
 	// Replacements are the steps of a rollout or rollback of spawned processes.
 	Replacements []Replacement `json:"replacements,omitempty"`
-	// Settled is the end of the fault's span, which begins at At.  It is 0 in reports of releases up to 0.7.
+	// Settled is the end of the fault's span, which begins at At.
+	//
+	// Stored data: it is 0 in reports of releases up to 0.7.
 	Settled float64 `json:"settled_s,omitempty"`
 	// Stragglers are the calls that outlasted the span, if that ended within a phase.
 	Stragglers []Stragglers `json:"stragglers,omitempty"`

@@ -112,7 +112,8 @@ func (r *Report) namedSpans() ([]span, error) {
 
 // phasesDuring returns the bounds of the phases that the span of a fault overlaps.
 func (r *Report) phasesDuring(f Fault) (first, end int) {
-	// Each fault begins a phase.  Their times differ a little in reports of earlier releases, and after a merge.
+	// Each fault begins a phase.  Their times differ a little after a merge.
+	// Stored data: they also differ in reports of earlier releases.
 	own := during + f.phaseLabel()
 	nearest := math.Inf(1)
 	for i, p := range r.Phases {

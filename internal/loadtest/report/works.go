@@ -27,7 +27,7 @@ func (r *Report) ofWork(name string) *Report {
 		part.Faults[j].Stragglers = stragglersOfWork(f.Stragglers, name)
 	}
 	if len(w.Intervals) != len(r.Intervals) {
-		return part // reports of earlier releases have no intervals per workload
+		return part // Stored data: reports of earlier releases have no intervals per workload
 	}
 	for j, v := range w.Intervals {
 		v.Phase, v.GapMS = r.Intervals[j].Phase, 0

@@ -32,7 +32,7 @@ const (
 // an exception that the method raised.
 func NotRun(err error) bool {
 	e, ok := errors.AsType[*python.Exception](err)
-	// Released servants tell this exception from others of its class only by the text.
+	// Only the text tells this exception from others of its class.
 	return ok && e.Class == errNotRun && strings.HasPrefix(e.Text(), notRunPrefix)
 }
 

@@ -16,8 +16,8 @@ var (
 )
 
 // Split splits text into arguments at white space, except inside a placeholder, a JSON value or
-// single quotes.  Single quotes are removed only if they enclose white space: released versions
-// send the quotes around a single word unchanged.
+// single quotes.  Single quotes are removed only if they enclose white space.  Those around a single
+// word are part of the argument.
 func Split(text string) []string {
 	// Digits in place of a placeholder hide its spaces, and are valid JSON inside a string and outside.
 	masked := placeholderPattern.ReplaceAllStringFunc(text, func(p string) string { return strings.Repeat("1", len(p)) })

@@ -60,30 +60,6 @@ def trace_attempts(proxy: Any) -> None:
     group = getattr(proxy, "_group", None)
     if hasattr(group, "tracer"):
         proxy._group.tracer = Tracer()
-    elif hasattr(group, "_send") and hasattr(group, "_conclude"):
-        wrap_attempts(group, Tracer())
-
-
-def wrap_attempts(group: Any, tracer: Tracer) -> None:
-    """Calls the tracer from two private methods of the packages up to release 0.5, which lack the hook."""
-    send_attempt, conclude = group._send, group._conclude
-
-    async def traced_send(call: Any, member: Any, *args: Any) -> Any:
-        tracer.chosen(call, member)
-        oneway = await send_attempt(call, member, *args)
-        tracer.sent(call, member, not oneway)
-        return oneway
-
-    def traced_conclude(call: Any, attempt: Any, *args: Any) -> Any:
-        try:
-            result = conclude(call, attempt, *args)
-        except Exception as error:
-            tracer.ended(call, attempt.member, "handed back" if type(error).__name__ == "HandedBack" else "failed")
-            raise
-        tracer.ended(call, attempt.member, "ok")
-        return result
-
-    group._send, group._conclude = traced_send, traced_conclude
 
 
 def send(reply: Message) -> None:

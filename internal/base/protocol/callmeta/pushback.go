@@ -18,7 +18,7 @@ type PushbackError struct {
 	Err  error         // the server's exception
 	Wait time.Duration // how long the call would probably have waited
 	Step time.Duration // what each queued call of the method adds to Wait; 0 if the server does not know
-	// RunsSameMethod says that only calls of the same method keep the server busy.  Releases up to 0.8 never say so.
+	// RunsSameMethod says that only calls of the same method keep the server busy.
 	RunsSameMethod bool
 }
 

@@ -14,7 +14,7 @@ func IsCallDenied(err error, object, member string) bool {
 	if !ok || !e.Is(python.PermissionError) {
 		return false
 	}
-	// Released servers name the denied call only in the text.
+	// A denial names its call only in its text.
 	action := ` may not call:` + regexp.QuoteMeta(object) + `\.(?:__[gs]etattr__|` + regexp.QuoteMeta(member) + `)[ :]`
 	named, _ := regexp.MatchString(action, e.Text()) // fails only for invalid UTF-8, which names nothing
 	return named

@@ -1,8 +1,8 @@
 // Package errcode has the stable codes of the errors that clients branch on.  docs/node-api.md lists
 // them, and python/pyro_cluster/_codec/_codes.py is the same for Python.
 //
-// Stock Pyro and earlier releases know these errors only by how their messages begin.  So those
-// prefixes are stable too, and stand in for a missing code.
+// Stock Pyro knows these errors only by how their messages begin.  So those prefixes are stable
+// too, and stand in for a missing code.
 package errcode
 
 import (
@@ -61,10 +61,6 @@ var ErrKeyExpired = KeyExpired.New("it may have run before, and was not run agai
 // Its class keeps the connection open, and clients without codes retry it until their deadline.
 var ErrOverloaded = Overloaded.New("the call cannot finish before its deadline, and was not run")
 
-// releasedKeyExpired is the message for [ErrKeyExpired] from name servers and Go replicas that
-// predate error codes.
-const releasedKeyExpired = "this call was answered before, and the answer is forgotten"
-
 // New returns an exception with the code.  The formatted details follow the code's prefix.
 func (c Code) New(format string, args ...any) *python.Exception {
 	kind := exceptions[c]
@@ -78,7 +74,7 @@ func (c Code) IsGivenUp() bool { return c == KeyExpired || c == TooManyCrashes }
 
 // IsDenial reports whether an exception is the ACL's refusal of a call.
 func IsDenial(e *python.Exception) bool {
-	// Released servers send no code with a denial, so the text is the only signal.
+	// A denial has no code, so the text is the only signal.
 	return e.Is(python.PermissionError) && strings.Contains(e.Text(), " may not call:")
 }
 
@@ -103,11 +99,8 @@ func Of(err error) Code {
 	if !e.Is(python.PyroError) && e.Class != exceptions[Overloaded].class {
 		return ""
 	}
-	// Older releases send no code, so their text is the only signal.
+	// Stock Pyro sends no code, so the text is the only signal.
 	text := e.Text()
-	if text == releasedKeyExpired {
-		return KeyExpired
-	}
 	for code, kind := range exceptions {
 		if e.Class == kind.class && strings.HasPrefix(text, kind.prefix) {
 			return code

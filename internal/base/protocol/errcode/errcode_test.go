@@ -72,7 +72,6 @@ func TestErrorsWithoutCode(t *testing.T) {
 		nil:                                      "",
 		os.ErrClosed:                             "",
 		python.ValueError.New("unknown name: x"): "",
-		python.PyroError.New("this call was answered before, and the answer is forgotten"): KeyExpired,
 	} {
 		if got := Of(err); got != want {
 			t.Errorf("%v: code %q, want %q", err, got, want)

@@ -32,7 +32,7 @@ var refusals = map[string]Code{
 }
 
 // OfReason returns the code for the reason of a refused handshake.
-// Stock and released servers send only that text, so the reasons must not change.
+// Stock servers send only that text, so the reasons must not change.
 func OfReason(reason string) Code {
 	reason, _, _ = strings.Cut(reason, ": ")
 	return refusals[reason]

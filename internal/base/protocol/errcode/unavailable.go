@@ -9,13 +9,12 @@ import (
 
 // Unavailable is the code of a call that its method has refused before it had any effect.
 //
-// It travels as [Overloaded] with one more attribute.  Clients of release 0.9 ask each member once after
-// an overload, but would retry a code that they do not know until the deadline.
+// It travels as [Overloaded] with one more attribute, which is what peers of release 0.10 send and
+// expect.
 const Unavailable Code = "unavailable"
 
 const (
-	// unavailableClass is the class of an overload.  After any other, a Go client of release 0.9 would
-	// move a call by key to the next member.
+	// unavailableClass is the class of an overload.
 	unavailableClass = python.ExceptionClass("builtins.TimeoutError")
 
 	unavailablePrefix    = "the member is unavailable: "

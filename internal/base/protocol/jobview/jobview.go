@@ -44,8 +44,7 @@ type Inspector interface {
 type Group struct {
 	MaxAttempts int // 0 means no limit
 
-	// Work is nil if the leader does not answer, or runs a release before 0.6.  Running jobs then count
-	// as ready.
+	// Work is nil if the leader does not answer.  Running jobs then count as ready.
 	Work *Work
 
 	Ready, Delayed uint64 // Ready jobs wait for a worker; Delayed jobs are not due yet
@@ -70,7 +69,7 @@ type Work struct {
 
 // Worker is a subscriber of a consumer group.
 type Worker struct {
-	Name      string        `json:"name"`    // chosen by the worker; empty before release 0.6
+	Name      string        `json:"name"`    // chosen by the worker; may be empty
 	Address   string        `json:"address"` // where it connects from, or the URI of a callback
 	Identity  string        `json:"identity"`
 	Connected time.Duration `json:"connected"` // time connected to the current leader

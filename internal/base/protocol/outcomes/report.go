@@ -10,8 +10,7 @@ import (
 )
 
 const (
-	// Annotation carries a caller's report on a request for the members of a group.  Nodes of release
-	// 0.5 and earlier ignore it.
+	// Annotation carries a caller's report on a request for the members of a group.
 	Annotation = "PCFL"
 	// ReportInterval is the least time between two reports of one caller about one group.
 	ReportInterval = time.Second

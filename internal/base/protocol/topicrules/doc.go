@@ -2,6 +2,7 @@
 // objects: the limits of delayed events, and the topics in which a replicated Go object is stored.
 //
 // Replicas trim their two topics with the same request as an operator, so a node can only tell by the
-// content whether a purge is safe.  Package replica writes the records.  The fields that this package
-// reads have not changed since release 0.2.
+// content whether a purge is safe.  Package replica writes the records.
+//
+// Stored data: the fields that this package reads are the same in the records of every release.
 package topicrules

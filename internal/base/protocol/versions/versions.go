@@ -13,7 +13,8 @@ import (
 var ErrNewer = errors.New("written by a newer version of pyro-cluster")
 
 // Check returns an error that wraps [ErrNewer] if a format version is above the newest known one.
-// Data without a version mark, for which found is 0, is version 1.
+//
+// Stored data: what has no version mark, for which found is 0, is version 1.
 func Check(found, known uint64) error {
 	if found > known {
 		return fmt.Errorf("%w (format version %d, this program reads up to %d)", ErrNewer, found, known)

@@ -8,8 +8,7 @@ import (
 )
 
 // Shell returns a command that runs a line in cmd.exe.  If sh is on the PATH, as in Git Bash, sh
-// runs the line instead, as in release 0.6.  The command has its own process group, so Ctrl-C does
-// not reach it.
+// runs the line instead.  The command has its own process group, so Ctrl-C does not reach it.
 func Shell(ctx context.Context, line string) *exec.Cmd {
 	sh := exec.CommandContext(ctx, "sh", "-c", line)
 	if sh.Err == nil {
