@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 )
 
 func TestACLFile(t *testing.T) {
@@ -20,18 +22,18 @@ func TestACLFile(t *testing.T) {
 		if r := register(tt.denied); !strings.Contains(r.stderr, "may not register") {
 			t.Errorf("register %s: got %+v, want a denial", tt.denied, r)
 		}
-		if r := register(tt.allowed); r.code != exitOK {
+		if r := register(tt.allowed); r.code != env.ExitOK {
 			t.Errorf("register %s: got %+v", tt.allowed, r)
 		}
 		r := cli(t, "acl", "set", file, "--ns", join(uri.Host, uri.Port))
-		if r.code != exitOK || !strings.Contains(r.stderr, "--acl-file") {
+		if r.code != env.ExitOK || !strings.Contains(r.stderr, "--acl-file") {
 			t.Errorf("acl set: got %+v, want a reminder that the next start undoes it", r)
 		}
 		node.stop()
 	}
 	for _, text := range []string{"", "\n", "# later\n", "rules:\n- {who: joe, may: lokup}\n"} {
 		writeFile(t, file, text)
-		if r := cli(t, oneNode(data, "--acl-file", file)...); r.code != exitUsage || !strings.Contains(r.stderr, "--acl-file") {
+		if r := cli(t, oneNode(data, "--acl-file", file)...); r.code != env.ExitUsage || !strings.Contains(r.stderr, "--acl-file") {
 			t.Errorf("%q: got %+v, want a usage error", text, r)
 		}
 	}
@@ -55,7 +57,7 @@ func TestStatusNotesADifferentACLFile(t *testing.T) {
 		t.Helper()
 		eventually(t, when, want, func() string {
 			r := cli(t, "status", ns)
-			if r.code == exitOK && strings.Contains(r.stdout, want) {
+			if r.code == env.ExitOK && strings.Contains(r.stdout, want) {
 				return want
 			}
 			return fmt.Sprintf("%+v", r)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/acl"
 	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -38,33 +39,33 @@ func TestRights(t *testing.T) {
 	}
 	rules := file("rules.yaml", "rules:\n  - who: joe\n    may: all\n  - who: ann\n    may: [\"lookup:open.*\", \"register:open.*\"]\n")
 
-	want(exitOK, "no ACL has been set", as(ann, "acl", "list"))
-	want(exitOK, "", as(ann, "ns", "register", "secret", "PYRO:s@h:1"))
-	want(exitFailed, "would lock out ann", as(ann, "acl", "set", rules))
-	want(exitOK, "the rules hold", as(joe, "acl", "set", rules))
-	want(exitOK, "set by joe@", as(ann, "acl", "list"))
+	want(env.ExitOK, "no ACL has been set", as(ann, "acl", "list"))
+	want(env.ExitOK, "", as(ann, "ns", "register", "secret", "PYRO:s@h:1"))
+	want(env.ExitFailed, "would lock out ann", as(ann, "acl", "set", rules))
+	want(env.ExitOK, "the rules hold", as(joe, "acl", "set", rules))
+	want(env.ExitOK, "set by joe@", as(ann, "acl", "list"))
 
-	want(exitOK, "", as(ann, "ns", "register", "open.x", "PYRO:x@h:1"))
-	want(exitRefused, "ann may not register:secret", as(ann, "ns", "register", "secret", "PYRO:x@h:1"))
-	want(exitRefused, "ann may not register:secret", as(ann, "ns", "register", "open.y", "PYRO:x@h:1", "--tag", "group:secret"))
-	want(exitRefused, "ann may not lookup:secret", as(ann, "ns", "lookup", "secret"))
-	want(exitRefused, "ann may not remove:open.x", as(ann, "ns", "remove", "open.x"))
-	want(exitRefused, "ann may not lock:x", as(ann, "lock", "x", "--", "true"))
-	want(exitRefused, "ann may not administer the cluster", as(ann, "cluster", "transfer"))
-	want(exitRefused, "ann may not administer the cluster", as(ann, "acl", "set", "--default"))
-	want(exitRefused, "ann may not lookup:*", as(ann, "backup", "save", filepath.Join(dir, "backup")))
+	want(env.ExitOK, "", as(ann, "ns", "register", "open.x", "PYRO:x@h:1"))
+	want(env.ExitRefused, "ann may not register:secret", as(ann, "ns", "register", "secret", "PYRO:x@h:1"))
+	want(env.ExitRefused, "ann may not register:secret", as(ann, "ns", "register", "open.y", "PYRO:x@h:1", "--tag", "group:secret"))
+	want(env.ExitRefused, "ann may not lookup:secret", as(ann, "ns", "lookup", "secret"))
+	want(env.ExitRefused, "ann may not remove:open.x", as(ann, "ns", "remove", "open.x"))
+	want(env.ExitRefused, "ann may not lock:x", as(ann, "lock", "x", "--", "true"))
+	want(env.ExitRefused, "ann may not administer the cluster", as(ann, "cluster", "transfer"))
+	want(env.ExitRefused, "ann may not administer the cluster", as(ann, "acl", "set", "--default"))
+	want(env.ExitRefused, "ann may not lookup:*", as(ann, "backup", "save", filepath.Join(dir, "backup")))
 	if list := as(ann, "ns", "list").stdout; strings.Contains(list, "secret") || !strings.Contains(list, "open.x") {
 		t.Errorf("ann's list:\n%s", list)
 	}
 	if history := as(ann, "ns", "history").stdout; strings.Contains(history, "secret") || !strings.Contains(history, "ann@") {
 		t.Errorf("ann's history:\n%s", history)
 	}
-	want(exitOK, "secret", as(joe, "ns", "list"))
-	want(exitRefused, "you are ann", as(ann, "acl", "explain", "--do", "admin"))
-	want(exitRefused, "no rule allows it", as(joe, "acl", "explain", "--as", "ann", "--do", "call:bank.deposit"))
-	want(exitOK, "line 4: may register:open.*", cli(t, "acl", "test", rules, "--as", "ann", "--do", "register:open.z"))
-	want(exitRefused, "no rule allows it", cli(t, "acl", "test", rules, "--as", "ann", "--do", "register:z"))
-	want(exitUsage, "unknown action", cli(t, "acl", "test", rules, "--do", "fly:z"))
+	want(env.ExitOK, "secret", as(joe, "ns", "list"))
+	want(env.ExitRefused, "you are ann", as(ann, "acl", "explain", "--do", "admin"))
+	want(env.ExitRefused, "no rule allows it", as(joe, "acl", "explain", "--as", "ann", "--do", "call:bank.deposit"))
+	want(env.ExitOK, "line 4: may register:open.*", cli(t, "acl", "test", rules, "--as", "ann", "--do", "register:open.z"))
+	want(env.ExitRefused, "no rule allows it", cli(t, "acl", "test", rules, "--as", "ann", "--do", "register:z"))
+	want(env.ExitUsage, "unknown action", cli(t, "acl", "test", rules, "--do", "fly:z"))
 
 	// A server of objects follows the rules.
 	ns, err := naming.NewClient([]string{join(uri.Host, uri.Port)}, naming.ClientOptions{Proxy: core.ProxyOptions{Handshake: strings.TrimSpace(joeLine)}})
@@ -83,14 +84,14 @@ func TestRights(t *testing.T) {
 	if err != nil || mayCall("bank.deposit") {
 		t.Errorf("ann may call at once, or %v", err)
 	}
-	want(exitOK, "the rules hold", as(joe, "acl", "set", "--default"))
+	want(env.ExitOK, "the rules hold", as(joe, "acl", "set", "--default"))
 	eventually(t, "right of ann to call", "true", func() string { return fmt.Sprint(mayCall("bank.deposit")) })
-	want(exitOK, "", as(ann, "ns", "remove", "open.x"))
+	want(env.ExitOK, "", as(ann, "ns", "remove", "open.x"))
 
-	if r := node.stop(); r.code != exitOK {
+	if r := node.stop(); r.code != env.ExitOK {
 		t.Errorf("node: exit %d, %s", r.code, r.stderr)
 	}
-	want(exitOK, "none missing in between", cli(t, "audit", log))
+	want(env.ExitOK, "none missing in between", cli(t, "audit", log))
 }
 
 // TestRightsAtStart calls a node that starts, and has not applied yet what it knows of the rules.
@@ -105,7 +106,7 @@ func TestRightsAtStart(t *testing.T) {
 	node.line("ready")
 	must(t, "ns", "register", "secret", "PYRO:s@h:1", "--ns", join(uri.Host, uri.Port))
 	must(t, "acl", "set", rules, "--ns", join(uri.Host, uri.Port))
-	if r := node.stop(); r.code != exitOK {
+	if r := node.stop(); r.code != env.ExitOK {
 		t.Fatal(r.stderr)
 	}
 	uri = uriOf(t, start(t, flags...).line("URI = "))
@@ -125,12 +126,12 @@ func TestRemovalOfHiddenNamesAsks(t *testing.T) {
 	writeFile(t, rules, `rules: [{who: anyone, may: [admin, "remove:*", "lookup:open.*"]}]`)
 	must(t, "acl", "set", rules, "--ns", ns)
 	for _, flag := range []string{"--prefix", "--regex"} {
-		if r := cliInput(t, "n\n", "ns", "remove", flag, "hidden.", "--ns", ns); r.code != exitFailed || !strings.Contains(r.stderr, "may not look up") {
+		if r := cliInput(t, "n\n", "ns", "remove", flag, "hidden.", "--ns", ns); r.code != env.ExitFailed || !strings.Contains(r.stderr, "may not look up") {
 			t.Errorf("%s, declined: got %+v", flag, r)
 		}
 	}
 	must(t, "ns", "remove", "--prefix", "open.", "--ns", ns) // nothing is hidden there, so it does not ask
-	if r := cli(t, "ns", "remove", "--prefix", "hidden.", "--ns", ns); r.code != exitFailed || !strings.Contains(r.stderr, "give --yes") {
+	if r := cli(t, "ns", "remove", "--prefix", "hidden.", "--ns", ns); r.code != env.ExitFailed || !strings.Contains(r.stderr, "give --yes") {
 		t.Errorf("without an answer: got %+v", r)
 	}
 	if r := cliInput(t, "y\n", "ns", "remove", "--prefix", "hidden.", "--ns", ns); r.stdout != "removed 1 name\n" {

@@ -11,6 +11,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/auth"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/spawn"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 )
 
@@ -79,13 +80,13 @@ func TestAgentHostRequiresSecret(t *testing.T) {
 	if err := replayed.Call(t.Context(), "ping", nil); !errors.Is(err, core.ErrNotAdmitted) {
 		t.Errorf("a token for the host, at a node: got %v, want a refusal", err)
 	}
-	if r := as(secretOf("eve"), "agent", "end", id); r.code != exitRefused || !strings.Contains(r.stderr, "belongs to "+name) {
+	if r := as(secretOf("eve"), "agent", "end", id); r.code != env.ExitRefused || !strings.Contains(r.stderr, "belongs to "+name) {
 		t.Errorf("another user ends the agent: exit %d, %q", r.code, r.stdout+r.stderr)
 	}
-	if r := as("short:1", "agent", "end", id); r.code != exitUsage || !strings.Contains(r.stderr, "16 bytes") {
+	if r := as("short:1", "agent", "end", id); r.code != env.ExitUsage || !strings.Contains(r.stderr, "16 bytes") {
 		t.Errorf("a secret that is too short to sign with: exit %d, %q", r.code, r.stdout+r.stderr)
 	}
-	if r := as(secretOf("joe"), "agent", "end", id); r.code != exitOK {
+	if r := as(secretOf("joe"), "agent", "end", id); r.code != env.ExitOK {
 		t.Errorf("its owner ends the agent: exit %d, %q", r.code, r.stderr)
 	}
 }

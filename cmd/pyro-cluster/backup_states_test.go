@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/backups"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 	"github.com/pyro-cluster/pyro-cluster/replica"
 )
@@ -50,13 +51,13 @@ func TestGoObjectInBackupsWithoutEvents(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer c.Close()
-			if _, err := backups.Save(older, func(w io.Writer) error { return fetchNames(t.Context(), c, w) }); err != nil {
+			if _, err := backups.Save(older, func(w io.Writer) error { return c.Backup(t.Context(), w, false) }); err != nil {
 				t.Fatal(err)
 			}
 			node.stop()
 
 			dir := filepath.Join(t.TempDir(), "new")
-			if r := cli(t, "restore", small, "--data-dir", dir); r.code != exitOK || r.stderr != "" {
+			if r := cli(t, "restore", small, "--data-dir", dir); r.code != env.ExitOK || r.stderr != "" {
 				t.Fatalf("restore: exit %d, %s", r.code, r.stderr)
 			}
 			node, ns = startNode(t, dir)
@@ -68,7 +69,7 @@ func TestGoObjectInBackupsWithoutEvents(t *testing.T) {
 			node.stop()
 
 			dir = filepath.Join(t.TempDir(), "new")
-			if r := cli(t, "restore", older, "--data-dir", dir); r.code != exitOK || !strings.Contains(r.stderr, "lacks the state of the replicated object tally") {
+			if r := cli(t, "restore", older, "--data-dir", dir); r.code != env.ExitOK || !strings.Contains(r.stderr, "lacks the state of the replicated object tally") {
 				t.Fatalf("restore an older backup: exit %d, %s", r.code, r.stderr)
 			}
 			_, ns = startNode(t, dir)

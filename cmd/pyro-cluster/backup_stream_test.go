@@ -10,6 +10,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 )
 
 // TestBackupToStreams saves to everything that is no regular file, and reads each backup back from
@@ -21,7 +23,7 @@ func TestBackupToStreams(t *testing.T) {
 	dir := t.TempDir()
 	check := func(t *testing.T, backup string) {
 		t.Helper()
-		if r := cliInput(t, backup, "backup", "inspect", "-", "-o", "json"); r.code != exitOK || !strings.Contains(r.stdout, `"names": 1`) {
+		if r := cliInput(t, backup, "backup", "inspect", "-", "-o", "json"); r.code != env.ExitOK || !strings.Contains(r.stdout, `"names": 1`) {
 			t.Errorf("inspect %d bytes: got %+v, want a backup with one name", len(backup), r)
 		}
 	}
@@ -64,20 +66,20 @@ func TestBackupToStreams(t *testing.T) {
 	})
 	t.Run("standard output", func(t *testing.T) {
 		r := cli(t, "backup", "save", "-", "--ns", ns)
-		if r.code != exitOK || !strings.Contains(r.stderr, "saved") {
+		if r.code != env.ExitOK || !strings.Contains(r.stderr, "saved") {
 			t.Fatalf("exit %d, stderr %q, want the summary there", r.code, r.stderr)
 		}
 		check(t, r.stdout)
-		if got := cliInput(t, r.stdout, "restore", "-", "--data-dir", filepath.Join(dir, "new")); got.code != exitOK {
+		if got := cliInput(t, r.stdout, "restore", "-", "--data-dir", filepath.Join(dir, "new")); got.code != env.ExitOK {
 			t.Errorf("restore: got %+v", got)
 		}
 		got := cliInput(t, r.stdout[:len(r.stdout)-1], "backup", "inspect", "-")
-		if got.code != exitDamaged || !strings.Contains(got.stderr, "standard input") {
-			t.Errorf("inspect a truncated backup: got %+v, want exit %d and its source", got, exitDamaged)
+		if got.code != env.ExitDamaged || !strings.Contains(got.stderr, "standard input") {
+			t.Errorf("inspect a truncated backup: got %+v, want exit %d and its source", got, env.ExitDamaged)
 		}
 	})
 	t.Run("directory", func(t *testing.T) {
-		if r := cli(t, "backup", "save", dir, "--ns", ns); r.code != exitFailed || !strings.Contains(r.stderr, "is a directory") {
+		if r := cli(t, "backup", "save", dir, "--ns", ns); r.code != env.ExitFailed || !strings.Contains(r.stderr, "is a directory") {
 			t.Errorf("got %+v", r)
 		}
 	})

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 )
 
@@ -32,7 +33,15 @@ func TestBackupAndRestore(t *testing.T) {
 	must(t, "backup", "save", bare, "--no-events", "--ns", ns)
 	node.stop()
 
-	var saved backupRow
+	var saved struct {
+		Cluster                             string
+		Names, Groups, Members, Nodes, Size int
+		HasEvents                           bool `json:"has_events"`
+		Topics                              []struct {
+			Name   string
+			Events int
+		}
+	}
 	if err := json.Unmarshal([]byte(must(t, "backup", "inspect", file, "-o", "json")), &saved); err != nil {
 		t.Fatal(err)
 	}
@@ -48,7 +57,7 @@ func TestBackupAndRestore(t *testing.T) {
 
 	dir := filepath.Join(t.TempDir(), "new")
 	must(t, "restore", file, "--data-dir", dir)
-	if r := cli(t, "restore", file, "--data-dir", dir); r.code != exitFailed || !strings.Contains(r.stderr, "has the data of a node") {
+	if r := cli(t, "restore", file, "--data-dir", dir); r.code != env.ExitFailed || !strings.Contains(r.stderr, "has the data of a node") {
 		t.Errorf("restored twice: exit %d, %s", r.code, r.stderr)
 	}
 	_, ns = startNode(t, dir)
@@ -79,7 +88,7 @@ func TestBackupTellsWhatIsLost(t *testing.T) {
 	}
 	file := filepath.Join(t.TempDir(), "backup")
 	for _, args := range [][]string{{"backup", "save", file, "--ns", ns}, {"backup", "inspect", file}, {"restore", file, "--data-dir", filepath.Join(t.TempDir(), "new")}} {
-		if r := cli(t, args...); r.code != exitOK || !strings.Contains(r.stderr, `events 1 to 2 of topic "orders"`) {
+		if r := cli(t, args...); r.code != env.ExitOK || !strings.Contains(r.stderr, `events 1 to 2 of topic "orders"`) {
 			t.Errorf("%v: exit %d, %q, want the lost events", args, r.code, r.stderr)
 		}
 	}
@@ -98,12 +107,12 @@ func TestBackupErrors(t *testing.T) {
 		code int
 		says string
 	}{
-		{[]string{"backup", "inspect", damaged}, exitDamaged, "cut off"},
-		{[]string{"restore", damaged, "--data-dir", filepath.Join(dir, "new")}, exitDamaged, "cut off"},
-		{[]string{"restore", damaged}, exitUsage, "--data-dir"},
-		{[]string{"backup", "inspect", filepath.Join(dir, "missing")}, exitFailed, "no such file"},
-		{[]string{"backup", "save", filepath.Join(dir, "no", "such"), "--ns", nobody}, exitFailed, "no such file"},
-		{[]string{"backup", "save", filepath.Join(dir, "backup"), "--ns", nobody, "--timeout", "50ms"}, exitUnreachable, "no answer"},
+		{[]string{"backup", "inspect", damaged}, env.ExitDamaged, "cut off"},
+		{[]string{"restore", damaged, "--data-dir", filepath.Join(dir, "new")}, env.ExitDamaged, "cut off"},
+		{[]string{"restore", damaged}, env.ExitUsage, "--data-dir"},
+		{[]string{"backup", "inspect", filepath.Join(dir, "missing")}, env.ExitFailed, "no such file"},
+		{[]string{"backup", "save", filepath.Join(dir, "no", "such"), "--ns", nobody}, env.ExitFailed, "no such file"},
+		{[]string{"backup", "save", filepath.Join(dir, "backup"), "--ns", nobody, "--timeout", "50ms"}, env.ExitUnreachable, "no answer"},
 	} {
 		if r := cli(t, tt.args...); r.code != tt.code || !strings.Contains(r.stderr, tt.says) || strings.Count(r.stderr, "\n") != 1 {
 			t.Errorf("%v: exit %d, %swant %d, %q", tt.args, r.code, r.stderr, tt.code, tt.says)
@@ -126,7 +135,7 @@ func TestServerSavesBackups(t *testing.T) {
 		return fmt.Sprint(len(found))
 	})
 	for _, args := range [][]string{{"--backup-every", "1s"}, {"--backup-keep", "0"}} {
-		if r := cli(t, oneNode(t.TempDir(), args...)...); r.code != exitUsage {
+		if r := cli(t, oneNode(t.TempDir(), args...)...); r.code != env.ExitUsage {
 			t.Errorf("%v: exit %d, %s", args, r.code, r.stderr)
 		}
 	}
@@ -141,7 +150,7 @@ func TestRestoreWarnsOfFutureName(t *testing.T) {
 	must(t, "ns", "register", "bank", "PYRO:bank@localhost:7000", "--ns", ns)
 	must(t, "backup", "save", newest, "--ns", ns)
 	r := cli(t, "restore", dir, "--data-dir", t.TempDir())
-	if r.code != exitOK || !strings.Contains(r.stderr, "warning: "+future) || !strings.Contains(r.stderr, "the newest backup is "+newest) {
+	if r.code != env.ExitOK || !strings.Contains(r.stderr, "warning: "+future) || !strings.Contains(r.stderr, "the newest backup is "+newest) {
 		t.Errorf("got %+v", r)
 	}
 }

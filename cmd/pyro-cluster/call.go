@@ -7,11 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/big"
 	"regexp"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -24,7 +22,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/namerules"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/jsonext"
-	"github.com/pyro-cluster/pyro-cluster/internal/base/text/textfile"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 )
 
 // callFlags are the flags of one call.
@@ -40,7 +38,7 @@ type callFlags struct {
 	pick               string
 }
 
-func newCall(g *globals) *cobra.Command {
+func newCall(e *env.Env) *cobra.Command {
 	f := &callFlags{} // no serializer: core finds one that the server has
 	cmd := &cobra.Command{
 		Use:   "call OBJECT METHOD [ARG...]",
@@ -63,20 +61,20 @@ If a failed call definitely did not run, it is retried on another server of the 
   pyro-cluster call PYRONAME:bank interest --attr`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) < 2 {
-				return usageError(fmt.Errorf("got %s, want OBJECT METHOD [ARG...]", display.Count(len(args), "argument")), seeHelp(cmd))
+				return env.UsageError(fmt.Errorf("got %s, want OBJECT METHOD [ARG...]", display.Count(len(args), "argument")), env.SeeHelp(cmd))
 			}
-			return exclusive("attr", "oneway")(cmd, args)
+			return env.Exclusive("attr", "oneway")(cmd, args)
 		},
-		RunE: func(cmd *cobra.Command, args []string) error { return f.run(g, cmd, args) },
+		RunE: func(cmd *cobra.Command, args []string) error { return f.run(e, cmd, args) },
 	}
 	flags := cmd.Flags()
 	flags.StringArrayVar(&f.kwargs, "kw", nil, "keyword argument, `name=value`; may be repeated")
-	flags.Var(&enum{&f.serializer, []string{"serpent", "marshal", "json", "msgpack"}}, "serializer", "serializer for the call (default: msgpack, or serpent if the server does not support msgpack)")
+	flags.Var(env.Choice(&f.serializer, "serpent", "marshal", "json", "msgpack"), "serializer", "serializer for the call (default: msgpack, or serpent if the server does not support msgpack)")
 	f.addHandshake(flags)
 	flags.BoolVar(&f.allText, "string", false, "send all arguments as strings")
 	flags.BoolVar(&f.attr, "attr", false, "treat METHOD as an attribute: read it, or set it if an ARG is given")
 	flags.BoolVar(&f.idempotent, "idempotent", false, "declare that the method is safe to run twice, even if other clients call it in between")
-	flags.Var(&enum{&f.pick, failover.PickerNames()}, "pick", "how to choose the group member that gets the call: two-choices (the default) prefers less busy members, in-order picks the first healthy member, and stay keeps to one member until it fails")
+	flags.Var(env.Choice(&f.pick, failover.PickerNames()...), "pick", "how to choose the group member that gets the call: two-choices (the default) prefers less busy members, in-order picks the first healthy member, and stay keeps to one member until it fails")
 	flags.BoolVar(&f.oneway, "oneway", false, "do not wait for the method to run")
 	flags.BoolVar(&f.traceback, "traceback", false, "print the remote traceback of an exception")
 	flags.BoolVar(&f.receipt, "explain", false, "print which servers were tried, the outcome of each attempt, and how long it took")
@@ -87,10 +85,10 @@ func (f *callFlags) addHandshake(flags *pflag.FlagSet) {
 	flags.StringVar(&f.handshakeFile, "handshake-file", "", "`file` with the handshake that the object's servers require: either a secret or token on the first line, or a JSON object")
 }
 
-func (f *callFlags) run(g *globals, cmd *cobra.Command, args []string) error {
+func (f *callFlags) run(e *env.Env, cmd *cobra.Command, args []string) error {
 	ref, err := python.ParseReference(args[0])
 	if err != nil {
-		return usageError(badReference(args[0], err), hintReference(args[0]))
+		return env.UsageError(env.BadReference(args[0], err), hintReference(args[0]))
 	}
 	member, values := args[1], f.values(args[2:])
 	kwargs, err := f.keywords()
@@ -98,14 +96,14 @@ func (f *callFlags) run(g *globals, cmd *cobra.Command, args []string) error {
 		return err
 	}
 	if f.attr && (len(values) > 1 || len(kwargs) > 0) {
-		return usageError(errors.New("an attribute takes one value at most"), seeHelp(cmd))
+		return env.UsageError(errors.New("an attribute takes one value at most"), env.SeeHelp(cmd))
 	}
-	ctx, cancel, err := g.context(cmd)
+	ctx, cancel, err := e.Context(cmd)
 	if err != nil {
 		return err
 	}
 	defer cancel()
-	target, err := f.target(ctx, g, ref)
+	target, err := f.target(ctx, e, ref)
 	if err != nil {
 		return err
 	}
@@ -113,22 +111,22 @@ func (f *callFlags) run(g *globals, cmd *cobra.Command, args []string) error {
 	if len(kwargs) > 0 {
 		values = append(values, kwargs)
 	}
-	members := &members{known: &target, ask: func(ctx context.Context) (failover.Group, error) { return f.target(ctx, g, ref) }}
+	members := &members{known: &target, ask: func(ctx context.Context) (failover.Group, error) { return f.target(ctx, e, ref) }}
 	var receipt failover.Receipt
-	err = f.call(failover.WithReceipt(calling, &receipt), cmd.OutOrStdout(), g, target.Name, members, member, values)
+	err = f.call(failover.WithReceipt(calling, &receipt), cmd.OutOrStdout(), e, target.Name, members, member, values)
 	if f.receipt {
 		fmt.Fprintln(cmd.ErrOrStderr(), &receipt)
 	}
 	if errors.Is(err, python.AttributeError) {
-		if d, failed := g.describeGroup(ctx, target, f); failed == nil && !d.has(member, f.attr) {
-			return &failure{exitFailed, fmt.Errorf("%s has no %s %s", target.Name, map[bool]string{false: "method", true: "attribute"}[f.attr], member), d.unknownMember(member, f.attr)}
+		if d, failed := describeGroup(ctx, e, target, f); failed == nil && !d.has(member, f.attr) {
+			return env.Fail(env.ExitFailed, fmt.Errorf("%s has no %s %s", target.Name, map[bool]string{false: "method", true: "attribute"}[f.attr], member), d.unknownMember(member, f.attr))
 		}
 	}
 	err = f.explain(cmd.ErrOrStderr(), target.Name, member, err)
 	end, _ := ctx.Deadline()
 	isOutOfTime := !time.Now().Before(end) // the method's own timeout may be shorter
 	if isOutOfTime && errors.Is(err, context.DeadlineExceeded) {
-		return fmt.Errorf("%w after %v (--timeout)", err, g.timeout)
+		return fmt.Errorf("%w after %v (--timeout)", err, e.Timeout)
 	}
 	return err
 }
@@ -154,15 +152,15 @@ func hintReference(s string) string {
 }
 
 // target resolves ref before the call, to tell an unknown name from an unreachable member.
-func (f *callFlags) target(ctx context.Context, g *globals, ref python.Reference) (failover.Group, error) {
+func (f *callFlags) target(ctx context.Context, e *env.Env, ref python.Reference) (failover.Group, error) {
 	if ref.Protocol == "PYRO" {
 		return failover.Static(ref.URIs()...).Group(ctx, ref.Object)
 	}
-	nodes := g.nodes
+	nodes := e.Nodes
 	if len(ref.Locations) > 0 {
 		nodes = ref.Locations
 	}
-	client, err := g.clientOf(nodes)
+	client, err := e.ClientOf(nodes)
 	if err != nil {
 		return failover.Group{}, err
 	}
@@ -173,23 +171,13 @@ func (f *callFlags) target(ctx context.Context, g *globals, ref python.Reference
 			group, err = client.Group(ctx, ref.Object)
 			return err
 		})
-		return group, g.lookupError(err, nodes)
+		return group, e.LookupError(err, nodes)
 	}
 	uri, err := client.Resolve(ctx, python.URI{Protocol: ref.Protocol, Object: ref.Object})
 	if err != nil {
-		return failover.Group{}, g.lookupError(err, nodes)
+		return failover.Group{}, e.LookupError(err, nodes)
 	}
 	return failover.Static(uri).Group(ctx, ref.Object)
-}
-
-// lookupError is [namingError] for nodes that a URI may have named.
-func (g *globals) lookupError(err error, nodes []string) error {
-	reworded := namingError(err, nodes)
-	gotNoCredentials := g.secureFor(nodes) != &g.secure
-	if f, ok := errors.AsType[*failure](reworded); ok && gotNoCredentials && isHandshakeFailure(rootCause(err)) {
-		f.hint = "while a context is in use, only its own nodes get credentials: name these with --ns"
-	}
-	return reworded
 }
 
 // members is the resolver for one call.  It first returns the group that was already looked up.  The
@@ -209,12 +197,12 @@ func (m *members) Group(ctx context.Context, _ string) (failover.Group, error) {
 	return m.ask(ctx)
 }
 
-func (f *callFlags) call(ctx context.Context, out io.Writer, g *globals, target string, members failover.Resolver, member string, args []any) error {
-	proxy, err := f.proxy(g)
+func (f *callFlags) call(ctx context.Context, out io.Writer, e *env.Env, target string, members failover.Resolver, member string, args []any) error {
+	proxy, err := f.proxy(e)
 	if err != nil {
 		return err
 	}
-	opts := failover.Options{Proxy: proxy, Intercept: g.traces.Group()}
+	opts := failover.Options{Proxy: proxy, Intercept: e.Traces.Group()}
 	if opts.Pick, err = failover.NewPicker(f.pick); err != nil {
 		return err
 	}
@@ -237,12 +225,12 @@ func (f *callFlags) call(ctx context.Context, out io.Writer, g *globals, target 
 	if err != nil {
 		return err
 	}
-	return g.printResult(ctx, out, result)
+	return e.PrintResult(ctx, out, result)
 }
 
 // proxy returns the options for connections to the object's servers.
-func (f *callFlags) proxy(g *globals) (core.ProxyOptions, error) {
-	proxy, err := g.objectProxy()
+func (f *callFlags) proxy(e *env.Env) (core.ProxyOptions, error) {
+	proxy, err := e.ObjectProxy()
 	if err != nil {
 		return proxy, err
 	}
@@ -257,7 +245,7 @@ func (f *callFlags) handshake() (any, error) {
 	if f.handshakeFile == "" {
 		return nil, nil
 	}
-	lines, err := secretLines("--handshake-file", f.handshakeFile)
+	lines, err := env.SecretLines("--handshake-file", f.handshakeFile)
 	if err != nil {
 		return nil, err
 	}
@@ -267,16 +255,16 @@ func (f *callFlags) handshake() (any, error) {
 	}
 	first := lines[0]
 	for _, text := range []string{first.Text, all.String()} {
-		if dict, ok := jsonValue(text).(map[string]any); ok {
+		if dict, ok := env.JSONValue(text).(map[string]any); ok {
 			return dict, nil
 		}
 	}
 	if objectStart.MatchString(first.Text) {
-		return nil, usageError(fmt.Errorf("--handshake-file %s: line %d begins an object that is not valid JSON", f.handshakeFile, first.Number),
+		return nil, env.UsageError(fmt.Errorf("--handshake-file %s: line %d begins an object that is not valid JSON", f.handshakeFile, first.Number),
 			"use double quotes, and no comma before the closing brace")
 	}
 	if strings.HasPrefix(first.Text, "// ") || strings.HasPrefix(first.Text, "```") {
-		return nil, usageError(fmt.Errorf("--handshake-file %s: line %d is a comment or a Markdown fence, but would be sent as the secret", f.handshakeFile, first.Number),
+		return nil, env.UsageError(fmt.Errorf("--handshake-file %s: line %d is a comment or a Markdown fence, but would be sent as the secret", f.handshakeFile, first.Number),
 			"remove it, or begin it with #")
 	}
 	return first.Text, nil // a secret stays a string even if it has only digits
@@ -298,27 +286,18 @@ func (f *callFlags) explain(stderr io.Writer, target, member string, err error) 
 	case err == nil:
 		return nil
 	case ok && errcode.IsCallDenied(raised, target, member):
-		return &failure{exitRefused, raised, `see "pyro-cluster acl explain"`}
-	case !isUnanswered(err) && ok:
-		return &failure{exitFailed, raised, ""}
-	case !isUnanswered(err):
+		return env.Fail(env.ExitRefused, raised, `see "pyro-cluster acl explain"`)
+	case !env.IsUnanswered(err) && ok:
+		return env.Fail(env.ExitFailed, raised, "")
+	case !env.IsUnanswered(err):
 		return err
 	case core.OutcomeOf(err) == core.CallNotExecuted && errcode.Of(err) == errcode.Unavailable:
-		return &failure{exitUnreachable, fmt.Errorf("%s of %s did not run: %w", member, target, rootCause(err)), "fix that cause, and call again"}
+		return env.Fail(env.ExitUnreachable, fmt.Errorf("%s of %s did not run: %w", member, target, env.RootCause(err)), "fix that cause, and call again")
 	case core.OutcomeOf(err) == core.CallNotExecuted:
-		code, hint := classifyUnreachable(rootCause(err), "--handshake-file", hintServers)
-		return &failure{code, fmt.Errorf("%s of %s did not run: %w", member, target, rootCause(err)), hint}
+		code, hint := env.ClassifyUnreachable(env.RootCause(err), "--handshake-file", env.HintServers)
+		return env.Fail(code, fmt.Errorf("%s of %s did not run: %w", member, target, env.RootCause(err)), hint)
 	}
-	return &failure{exitFailed, fmt.Errorf("%s of %s may have run: %w", member, target, rootCause(err)), "find out before calling again"}
-}
-
-// isUnanswered reports whether no server answered a call.
-func isUnanswered(err error) bool {
-	if _, ok := errors.AsType[*failover.CallError](err); ok {
-		return true
-	}
-	_, ok := errors.AsType[*core.TransportError](err)
-	return ok
+	return env.Fail(env.ExitFailed, fmt.Errorf("%s of %s may have run: %w", member, target, env.RootCause(err)), "find out before calling again")
 }
 
 // values turns arguments of the command line into arguments of the call.
@@ -334,58 +313,13 @@ func (f *callFlags) value(arg string) any {
 	if f.allText {
 		return arg
 	}
-	return parseJSON(arg, numberWithDigits)
+	return env.ParseJSON(arg, numberWithDigits)
 }
 
-// jsonValue parses s as JSON, or returns s if it is not JSON.
-func jsonValue(s string) any { return parseJSON(s, exactNumber) }
-
-// numberReader converts a JSON number, or returns false if it is out of range.
-type numberReader func(json.Number) (any, bool)
-
-func parseJSON(s string, number numberReader) any {
-	if !utf8.ValidString(s) { // the decoder would replace the bytes silently
-		return s
-	}
-	text := textfile.Trim(s)
-	d := json.NewDecoder(strings.NewReader(text))
-	d.UseNumber()
-	var v any
-	if err := d.Decode(&v); err != nil || d.InputOffset() != int64(len(text)) {
-		return s
-	}
-	v, ok := readNumbers(v, number)
-	if !ok {
-		return s
-	}
-	return v
-}
-
-// readNumbers converts every json.Number in v.  It returns false if a conversion fails.
-func readNumbers(v any, number numberReader) (_ any, ok bool) {
-	switch v := v.(type) {
-	case json.Number:
-		return number(v)
-	case []any:
-		for i := range v {
-			if v[i], ok = readNumbers(v[i], number); !ok {
-				return nil, false
-			}
-		}
-	case map[string]any:
-		for key := range v {
-			if v[key], ok = readNumbers(v[key], number); !ok {
-				return nil, false
-			}
-		}
-	}
-	return v, true
-}
-
-// numberWithDigits is exactNumber, but returns a [jsonext.Number] for a float that Python would write
+// numberWithDigits is env.ExactNumber, but returns a [jsonext.Number] for a float that Python would write
 // with other digits.
 func numberWithDigits(n json.Number) (any, bool) {
-	value, ok := exactNumber(n)
+	value, ok := env.ExactNumber(n)
 	if _, isFloat := value.(float64); !ok || !isFloat {
 		return value, ok
 	}
@@ -393,28 +327,15 @@ func numberWithDigits(n json.Number) (any, bool) {
 	return value, err == nil
 }
 
-// exactNumber returns an int64, *big.Int or float64, as Python reads the number.  It returns false
-// if the number overflows a float64.
-func exactNumber(n json.Number) (any, bool) {
-	if i, err := n.Int64(); err == nil {
-		return i, true
-	}
-	if i, ok := new(big.Int).SetString(n.String(), 10); ok {
-		return i, true
-	}
-	f, err := n.Float64()
-	return f, err == nil
-}
-
 func (f *callFlags) keywords() (python.Kwargs, error) {
 	kwargs := make(python.Kwargs, len(f.kwargs))
 	for _, kw := range f.kwargs {
 		name, value, ok := strings.Cut(kw, "=")
 		if !ok || name == "" {
-			return nil, usageError(fmt.Errorf("--kw %q", kw), "write it as name=value")
+			return nil, env.UsageError(fmt.Errorf("--kw %q", kw), "write it as name=value")
 		}
 		if _, twice := kwargs[name]; twice {
-			return nil, usageError(fmt.Errorf("--kw %s is given twice", name), "give each keyword once")
+			return nil, env.UsageError(fmt.Errorf("--kw %s is given twice", name), "give each keyword once")
 		}
 		kwargs[name] = f.value(value)
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/tier"
 )
@@ -67,7 +68,7 @@ func TestDecimalsKeepTheirDigits(t *testing.T) {
 			run := func(args ...string) string {
 				t.Helper()
 				r := cli(t, append(args, "--ns", ns, "--timeout", "1m")...)
-				if r.code != exitOK {
+				if r.code != env.ExitOK {
 					t.Errorf("%q: exit %d, %s", args, r.code, r.stderr)
 				}
 				return strings.TrimSpace(r.stdout)

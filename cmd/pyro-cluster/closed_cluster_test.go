@@ -13,6 +13,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/errcode"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 )
 
@@ -30,15 +31,15 @@ func startClosed(t *testing.T) (ns, secretFile string) {
 // A sidecar asks for the options at each probe, and "call" does so twice.
 func TestCredentialsAreOpenedOnce(t *testing.T) {
 	t.Parallel()
-	g := &globals{secure: security{secretFile: filepath.Join(t.TempDir(), "secret")}}
-	writeFile(t, g.secure.secretFile, secretOf("ann"))
-	if _, err := g.nodeProxy(); err != nil {
+	e := &env.Env{Security: env.Security{SecretFile: filepath.Join(t.TempDir(), "secret")}}
+	writeFile(t, e.Security.SecretFile, secretOf("ann"))
+	if _, err := e.NodeProxy(); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Remove(g.secure.secretFile); err != nil {
+	if err := os.Remove(e.Security.SecretFile); err != nil {
 		t.Fatal(err)
 	}
-	opts, err := g.nodeProxy()
+	opts, err := e.NodeProxy()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -50,10 +51,10 @@ func TestCredentialsAreOpenedOnce(t *testing.T) {
 func TestContextExplainsWithheldCredentials(t *testing.T) {
 	t.Parallel()
 	ns, secretFile := startClosed(t)
-	env := environment{configDir: t.TempDir()}
-	cliIn(t, env, "", "context", "add", "other", "--ns", "localhost:1", "--use")
-	r := cliIn(t, env, "", "call", "PYRONAME:Pyro.NameServer@"+ns, "count", "--secret-file", secretFile)
-	if r.code != exitRefused || !strings.Contains(r.stderr, "name these with --ns") {
+	machine := env.Machine{ConfigDir: t.TempDir()}
+	cliIn(t, machine, "", "context", "add", "other", "--ns", "localhost:1", "--use")
+	r := cliIn(t, machine, "", "call", "PYRONAME:Pyro.NameServer@"+ns, "count", "--secret-file", secretFile)
+	if r.code != env.ExitRefused || !strings.Contains(r.stderr, "name these with --ns") {
 		t.Errorf("got %+v, want a refusal with advice", r)
 	}
 }
@@ -61,9 +62,9 @@ func TestContextExplainsWithheldCredentials(t *testing.T) {
 func TestContextWithEmptyCAWarns(t *testing.T) {
 	t.Parallel()
 	ns, secretFile := startClosed(t)
-	env := environment{configDir: t.TempDir()}
-	cliIn(t, env, "", "context", "add", "prod", "--ns", ns, "--tls-ca=", "--secret-file", secretFile, "--use")
-	if r := cliIn(t, env, "", "ns", "ping"); r.code != exitOK || !strings.Contains(r.stderr, "--tls-ca is empty (context prod)") {
+	machine := env.Machine{ConfigDir: t.TempDir()}
+	cliIn(t, machine, "", "context", "add", "prod", "--ns", ns, "--tls-ca=", "--secret-file", secretFile, "--use")
+	if r := cliIn(t, machine, "", "ns", "ping"); r.code != env.ExitOK || !strings.Contains(r.stderr, "--tls-ca is empty (context prod)") {
 		t.Errorf("got %+v, want success with a warning", r)
 	}
 }
@@ -78,7 +79,7 @@ func TestExplainAnswersBesideAHungServer(t *testing.T) {
 	defer hung.Close()
 	must(t, "ns", "register", "bank", "PYRO:bank@"+hung.Addr().String(), "--ns", ns, "--secret-file", secretFile)
 	r := cli(t, "acl", "explain", "--do", "call:bank.deposit", "--timeout", "950ms", "--ns", ns, "--secret-file", secretFile)
-	if r.code != exitOK || !strings.Contains(r.stderr, "warning:") {
+	if r.code != env.ExitOK || !strings.Contains(r.stderr, "warning:") {
 		t.Errorf("got %+v, want the answer and a warning", r)
 	}
 }

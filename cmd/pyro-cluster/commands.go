@@ -2,6 +2,18 @@ package main
 
 import (
 	"github.com/spf13/cobra"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/agents"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/audit"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/backup"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/gateway"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/replicate"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/rights"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/support"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/tls"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/top"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/topics"
 )
 
 // commandGroup is a section of the program's help.
@@ -10,59 +22,58 @@ type commandGroup struct {
 	commands []*cobra.Command
 }
 
-// commands lists the top-level commands in the order of the help.  A new command is a file with its
-// constructor, and a line here.  Variables, configuration, tracing and its man page follow from that.
-func (g *globals) commands() []commandGroup {
+// commands lists the top-level commands in the order of the help.  Package env explains how to write one.
+func commands(e *env.Env) []commandGroup {
 	return []commandGroup{
 		{"Start here", []*cobra.Command{
-			newDev(g),
-			newServer(g),
-			newClusterStatus(g), // also below "cluster"
+			newDev(e),
+			newServer(e),
+			newClusterStatus(e), // also below "cluster"
 		}},
 		{"Names, calls and events", []*cobra.Command{
-			newNS(g),
-			newCall(g),
-			newDescribe(g),
-			newContract(g),
-			newReplicate(g),
-			newSidecar(g),
-			newEvents(g),
-			newGateway(g),
-			newAgent(g),
+			newNS(e),
+			newCall(e),
+			newDescribe(e),
+			newContract(e),
+			replicate.Command(e),
+			newSidecar(e),
+			topics.Command(e),
+			gateway.Command(e),
+			agents.Command(e),
 		}},
 		{"Locks and leader election", []*cobra.Command{
-			newLock(g),
-			newElect(g),
+			newLock(e),
+			newElect(e),
 		}},
 		{"Operations", []*cobra.Command{
-			newCluster(g),
-			newTop(g),
-			newSupport(g),
-			newACL(g),
-			newAudit(g),
-			newBackup(g),
-			newRestore(g), // also below "backup"
-			newFsck(g),
-			newRecover(g),
-			newTLS(g),
-			newKeeper(g),
-			newContext(g),
-			newConfig(g),
-			newLoadtest(g),
+			newCluster(e),
+			top.Command(e),
+			support.Command(e),
+			rights.Command(e),
+			audit.Command(e),
+			backup.Command(e),
+			backup.RestoreCommand(e), // also below "backup"
+			newFsck(e),
+			newRecover(e),
+			tls.Command(e),
+			newKeeper(e),
+			newContext(e),
+			newConfig(e),
+			newLoadtest(e),
 		}},
 		{"Development", []*cobra.Command{
-			newGen(),
+			newGen(e),
 		}},
 		{"", []*cobra.Command{ // listed last, with cobra's built-in commands
-			newManual(),
-			newVersion(g),
+			newMan(e),
+			newVersion(e),
 		}},
 	}
 }
 
 // addCommands adds all commands to root, and returns the sections of its help.
-func (g *globals) addCommands(root *cobra.Command) (sections []section) {
-	for _, group := range g.commands() {
+func addCommands(e *env.Env, root *cobra.Command) (sections []section) {
+	for _, group := range commands(e) {
 		root.AddCommand(group.commands...)
 		s := section{title: group.title}
 		for _, c := range group.commands {

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -19,7 +20,7 @@ import (
 const completionTimeout = 700 * time.Millisecond
 
 // completer suggests arguments and values of flags to a shell.
-type completer struct{ g *globals }
+type completer struct{ env *env.Env }
 
 // completeArgs completes the arguments of a command, with one function per position.  Errors are never
 // printed, since they would garble the user's line.
@@ -31,7 +32,7 @@ func (co completer) completeArgs(suggest ...suggestions) cobra.CompletionFunc {
 		var matching []string
 		for _, s := range suggest[len(args)](cmd, args) {
 			// The shell prints suggestions as they are, and reads tabs and line ends as separators.
-			if strings.HasPrefix(s, toComplete) && printableText(s) == s {
+			if strings.HasPrefix(s, toComplete) && env.Printable(s) == s {
 				matching = append(matching, s)
 			}
 		}
@@ -44,7 +45,7 @@ func (co completer) completeArgs(suggest ...suggestions) cobra.CompletionFunc {
 func (co completer) ask(cmd *cobra.Command, f func(ctx context.Context, c *naming.Client)) {
 	ctx, cancel := context.WithTimeout(cmd.Context(), completionTimeout)
 	defer cancel()
-	c, err := co.g.client()
+	c, err := co.env.Client()
 	if err != nil {
 		return
 	}
@@ -90,7 +91,7 @@ func (co completer) methods(cmd *cobra.Command, before []string) []string {
 	if err != nil {
 		return nil
 	}
-	d, err := co.g.describe(ctx, ref, &callFlags{})
+	d, err := describe(ctx, co.env, ref, &callFlags{})
 	if err != nil {
 		return nil
 	}
@@ -116,7 +117,7 @@ func (co completer) nodeNames(cmd *cobra.Command, _ []string) (ids []string) {
 
 // contextNames returns the names of the saved contexts.
 func (co completer) contextNames(*cobra.Command, []string) []string {
-	all, err := co.g.contexts().read()
+	all, err := contextsOf(co.env).read()
 	if err != nil {
 		return nil
 	}
@@ -158,9 +159,9 @@ func (co completer) completeFlags(cmd *cobra.Command) error {
 		if _, done := cmd.GetFlagCompletionFunc(f.Name); done {
 			return // inherited
 		}
-		switch v := f.Value.(type) {
-		case *enum:
-			err = cmd.RegisterFlagCompletionFunc(f.Name, cobra.FixedCompletions(v.allowed, cobra.ShellCompDirectiveNoFileComp))
+		switch words := env.ChoicesOf(f); {
+		case words != nil:
+			err = cmd.RegisterFlagCompletionFunc(f.Name, cobra.FixedCompletions(words, cobra.ShellCompDirectiveNoFileComp))
 		default:
 			suggest := map[string]suggestions{"context": co.contextNames, "to": co.nodeNames}[f.Name]
 			if suggest == nil {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 )
 
@@ -58,19 +59,19 @@ func TestStatusOfDeadReplicatedObject(t *testing.T) {
 		t.Fatal(err)
 	}
 	must(t, "replicate", "bank", "--state", "get,set", member.String(), "--ns", ns)
-	awaitStatus(t, ns, exitOK, "All is well")
+	awaitStatus(t, ns, env.ExitOK, "All is well")
 
 	if got := must(t, "ns", "list", "--prefix", "b", "-o", "json", "--ns", ns); !strings.Contains(got, `"kind": "replicated"`) {
 		t.Errorf("ns list: got %s, want bank", got)
 	}
 	awaitPage(t, port, "/names", "replicated object")
-	if r := cli(t, "ns", "remove", "bank", "--ns", ns); r.code != exitNotFound || !strings.Contains(r.stderr, "replicate end bank") {
+	if r := cli(t, "ns", "remove", "bank", "--ns", ns); r.code != env.ExitNotFound || !strings.Contains(r.stderr, "replicate end bank") {
 		t.Errorf("ns remove: got %+v, want the command that ends the object", r)
 	}
 
 	d.Close()
 	const problem = "The replicated object bank has no member in sync"
-	awaitStatus(t, ns, exitFailed, problem)
+	awaitStatus(t, ns, env.ExitFailed, problem)
 	awaitPage(t, port, "/", problem)
 	awaitPage(t, port, "/metrics", `pyro_problems{condition="replicated_down",object="bank",subscription="",topic=""} 1`)
 }
@@ -90,8 +91,8 @@ func TestStatusOfSeparateClusters(t *testing.T) {
 	b := uriOf(t, second.line("URI = "))
 	second.line("ready")
 
-	awaitStatus(t, join(a.Host, a.Port)+","+join(b.Host, b.Port), exitFailed, "2 separate clusters")
-	awaitStatus(t, join(b.Host, b.Port), exitFailed, "is in another cluster than")
+	awaitStatus(t, join(a.Host, a.Port)+","+join(b.Host, b.Port), env.ExitFailed, "2 separate clusters")
+	awaitStatus(t, join(b.Host, b.Port), env.ExitFailed, "is in another cluster than")
 	awaitPage(t, p+1, "/", "is in another cluster than")
 	awaitPage(t, p+1, "/metrics", `pyro_problems{condition="foreign_cluster",object="",subscription="",topic=""} 1`)
 }
@@ -105,13 +106,13 @@ func TestStatusWhileForming(t *testing.T) {
 		return join(uri.Host, uri.Port)
 	}
 	ns, _ := node(0), node(1)
-	if r := awaitStatus(t, ns, exitUnreachable, "2 of 3 expected nodes"); strings.Contains(r.stdout+r.stderr, "recover") {
+	if r := awaitStatus(t, ns, env.ExitUnreachable, "2 of 3 expected nodes"); strings.Contains(r.stdout+r.stderr, "recover") {
 		t.Errorf("got %+v, want no word of recover", r)
 	}
 	node(2)
 	// A node can lead before its monitor has started, or answer too late on a busy machine.
 	eventually(t, "status with the leader checked", "", func() string {
-		if r := awaitStatus(t, ns, exitOK, "leader of 3 nodes"); strings.Contains(r.stdout, "not checked") {
+		if r := awaitStatus(t, ns, env.ExitOK, "leader of 3 nodes"); strings.Contains(r.stdout, "not checked") {
 			return r.stdout
 		}
 		return ""

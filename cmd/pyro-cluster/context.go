@@ -14,9 +14,10 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 )
 
-// contexts is the content of the contexts file.  A context is a set of [connectionFlags].  It holds the
+// contexts is the content of the contexts file.  A context is a set of [env.ConnectionFlags].  It holds the
 // names of files with secrets, never the secrets.
 type contexts struct {
 	Version  uint64                       `yaml:"version,omitempty"`
@@ -24,32 +25,32 @@ type contexts struct {
 	Contexts map[string]map[string]string `yaml:"contexts"`
 }
 
-func newContext(g *globals) *cobra.Command {
-	cmd := newGroup("context", "Save connection settings under a name",
+func newContext(e *env.Env) *cobra.Command {
+	cmd := env.NewGroup("context", "Save connection settings under a name",
 		`context stores connection settings under a name: --ns, --timeout, the TLS flags and --secret-file.
 
 Commands use the current context unless you select another with --context.  No context is used if the nodes are given by --ns, PCLUSTER_NS or PYRO_NS_HOST.
 Contexts are stored in a file in your configuration directory.  That file holds the paths of key and secret files, never their contents.`,
-		newContextAdd(g), newContextList(g), newContextUse(g), newContextShow(g), newContextRemove(g))
+		newContextAdd(e), newContextList(e), newContextUse(e), newContextShow(e), newContextRemove(e))
 	for _, c := range cmd.Commands() {
-		addNote(c, typedNote, append([]string{"context"}, connectionFlags...))
+		env.TypedOnly(c, append([]string{"context"}, env.ConnectionFlags...))
 	}
 	return cmd
 }
 
-func newContextAdd(g *globals) *cobra.Command {
+func newContextAdd(e *env.Env) *cobra.Command {
 	var force, use bool
 	cmd := &cobra.Command{
 		Use:   "add NAME --ns HOST:PORT,...",
 		Short: "Save connection flags as a named context",
 		Example: `  pyro-cluster context add dev --ns localhost:9090 --use
   pyro-cluster context add prod --ns n1.example.org:9090,n2.example.org:9090 --tls-ca ca.pem --secret-file ~/.pyro-secret`,
-		Args: exactly("NAME"),
+		Args: env.Exactly("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !cmd.Flags().Changed("ns") {
-				return usageError(errors.New("no --ns"), "name the nodes of the cluster")
+				return env.UsageError(errors.New("no --ns"), "name the nodes of the cluster")
 			}
-			if c, err := g.client(); err != nil { // validates the files without connecting
+			if c, err := e.Client(); err != nil { // validates the files without connecting
 				return err
 			} else if err := c.Close(); err != nil {
 				return err
@@ -59,9 +60,9 @@ func newContextAdd(g *globals) *cobra.Command {
 				return err
 			}
 			name := args[0]
-			err = g.contexts().update(func(all *contexts) error {
+			err = contextsOf(e).update(func(all *contexts) error {
 				if _, ok := all.Contexts[name]; ok && !force {
-					return &failure{exitFailed, fmt.Errorf("there is a context %s already", name), "replace it with --force"}
+					return env.Fail(env.ExitFailed, fmt.Errorf("there is a context %s already", name), "replace it with --force")
 				}
 				all.Contexts[name] = saved
 				if use {
@@ -72,7 +73,7 @@ func newContextAdd(g *globals) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return g.printDone(cmd, "added", name, use)
+			return printDone(e, cmd, "added", name, use)
 		},
 	}
 	cmd.Flags().BoolVar(&force, "force", false, "replace the context if it exists")
@@ -84,13 +85,13 @@ func newContextAdd(g *globals) *cobra.Command {
 // absolute, since the context is used in other directories.
 func typedConnection(flags *pflag.FlagSet) (map[string]string, error) {
 	saved := map[string]string{}
-	for _, name := range connectionFlags {
+	for _, name := range env.ConnectionFlags {
 		f := flags.Lookup(name)
 		if !f.Changed {
 			continue
 		}
 		saved[name] = flagText(f)
-		if kind, _ := pflag.UnquoteUsage(f); kind == "file" && saved[name] != "" && saved[name] != systemCA {
+		if kind, _ := pflag.UnquoteUsage(f); kind == "file" && saved[name] != "" && saved[name] != env.SystemCA {
 			path, err := filepath.Abs(saved[name])
 			if err != nil {
 				return nil, err
@@ -102,15 +103,15 @@ func typedConnection(flags *pflag.FlagSet) (map[string]string, error) {
 }
 
 // printDone reports the change of a context, and warns of variables that override the current one.
-func (g *globals) printDone(cmd *cobra.Command, done, name string, current bool) error {
+func printDone(e *env.Env, cmd *cobra.Command, done, name string, current bool) error {
 	if current {
-		for _, v := range []string{variablePrefix + "NS", variablePrefix + "CONTEXT", "PYRO_NS_HOST", "PYRO_NS_PORT"} {
-			if value := g.env.variables[v]; value != "" {
+		for _, v := range []string{env.VariablePrefix + "NS", env.VariablePrefix + "CONTEXT", "PYRO_NS_HOST", "PYRO_NS_PORT"} {
+			if value := e.Machine.Variables[v]; value != "" {
 				fmt.Fprintf(cmd.ErrOrStderr(), "%s is set (%s) and counts more than the current context\n", v, value)
 			}
 		}
 	}
-	return g.print(cmd.OutOrStdout(), map[string]string{done: name}, func(w io.Writer) {
+	return e.Print(cmd.OutOrStdout(), map[string]string{done: name}, func(w io.Writer) {
 		fmt.Fprintf(w, "%s %s\n", done, name)
 		if done == "added" && !current {
 			fmt.Fprintf(w, "make it the current one with \"pyro-cluster context use %s\"\n", display.ShellWord(name))
@@ -118,15 +119,15 @@ func (g *globals) printDone(cmd *cobra.Command, done, name string, current bool)
 	})
 }
 
-func newContextList(g *globals) *cobra.Command {
+func newContextList(e *env.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:     "list",
 		Aliases: []string{"ls"},
 		Short:   "List the contexts",
 		Example: "  pyro-cluster context list",
-		Args:    exactly(),
+		Args:    env.Exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			all, err := g.contexts().read()
+			all, err := contextsOf(e).read()
 			if err != nil {
 				return err
 			}
@@ -139,10 +140,10 @@ func newContextList(g *globals) *cobra.Command {
 			for _, name := range slices.Sorted(maps.Keys(all.Contexts)) {
 				list = append(list, entry{name, name == all.Current, all.Contexts[name]})
 			}
-			return g.print(cmd.OutOrStdout(), list, func(w io.Writer) {
-				row(w, "CURRENT", "NAME", "NODES", "SECURITY")
-				for _, e := range list {
-					row(w, map[bool]string{true: "*"}[e.Current], e.Name, e.Flags["ns"], securityText(e.Flags))
+			return e.Print(cmd.OutOrStdout(), list, func(w io.Writer) {
+				env.Row(w, "CURRENT", "NAME", "NODES", "SECURITY")
+				for _, c := range list {
+					env.Row(w, map[bool]string{true: "*"}[c.Current], c.Name, c.Flags["ns"], securityText(c.Flags))
 				}
 			})
 		},
@@ -164,7 +165,7 @@ func securityText(saved map[string]string) string {
 	return strings.Join(texts, ", ")
 }
 
-func newContextUse(g *globals) *cobra.Command {
+func newContextUse(e *env.Env) *cobra.Command {
 	var none bool
 	cmd := &cobra.Command{
 		Use:   "use NAME | --none",
@@ -173,13 +174,13 @@ func newContextUse(g *globals) *cobra.Command {
   pyro-cluster context use --none`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if none {
-				return exactly()(cmd, args)
+				return env.Exactly()(cmd, args)
 			}
-			return exactly("NAME")(cmd, args)
+			return env.Exactly("NAME")(cmd, args)
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			name := strings.Join(args, "")
-			err := g.contexts().update(func(all *contexts) error {
+			err := contextsOf(e).update(func(all *contexts) error {
 				if _, ok := all.Contexts[name]; !ok && !none {
 					return all.unknown(name)
 				}
@@ -189,14 +190,14 @@ func newContextUse(g *globals) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return g.printDone(cmd, "using", cmp.Or(name, "no context"), !none)
+			return printDone(e, cmd, "using", cmp.Or(name, "no context"), !none)
 		},
 	}
 	cmd.Flags().BoolVar(&none, "none", false, "unset the current context")
 	return cmd
 }
 
-func newContextShow(g *globals) *cobra.Command {
+func newContextShow(e *env.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:     "show [NAME]",
 		Short:   "Print the settings of a context (default: the current context)",
@@ -205,39 +206,39 @@ func newContextShow(g *globals) *cobra.Command {
 			if len(args) == 0 {
 				return nil
 			}
-			return exactly("NAME")(cmd, args)
+			return env.Exactly("NAME")(cmd, args)
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			all, err := g.contexts().read()
+			all, err := contextsOf(e).read()
 			if err != nil {
 				return err
 			}
 			name := cmp.Or(strings.Join(args, ""), all.Current)
 			if name == "" {
-				return &failure{exitNotFound, errors.New("there is no current context"), `see "pyro-cluster context list"`}
+				return env.Fail(env.ExitNotFound, errors.New("there is no current context"), `see "pyro-cluster context list"`)
 			}
 			saved, ok := all.Contexts[name]
 			if !ok {
 				return all.unknown(name)
 			}
-			return g.print(cmd.OutOrStdout(), saved, func(w io.Writer) {
+			return e.Print(cmd.OutOrStdout(), saved, func(w io.Writer) {
 				for _, flag := range slices.Sorted(maps.Keys(saved)) {
-					row(w, "--"+flag, saved[flag])
+					env.Row(w, "--"+flag, saved[flag])
 				}
 			})
 		},
 	}
 }
 
-func newContextRemove(g *globals) *cobra.Command {
+func newContextRemove(e *env.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:     "remove NAME",
 		Aliases: []string{"rm"},
 		Short:   "Remove a context",
 		Example: "  pyro-cluster context remove dev",
-		Args:    exactly("NAME"),
+		Args:    env.Exactly("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			err := g.contexts().update(func(all *contexts) error {
+			err := contextsOf(e).update(func(all *contexts) error {
 				if _, ok := all.Contexts[args[0]]; !ok {
 					return all.unknown(args[0])
 				}
@@ -250,12 +251,12 @@ func newContextRemove(g *globals) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return g.printDone(cmd, "removed", args[0], false)
+			return printDone(e, cmd, "removed", args[0], false)
 		},
 	}
 }
 
 func (c *contexts) unknown(name string) error {
-	return &failure{exitNotFound, fmt.Errorf("there is no context %s", name),
-		didYouMean(name, slices.Collect(maps.Keys(c.Contexts)), `see "pyro-cluster context list"`)}
+	return env.Fail(env.ExitNotFound, fmt.Errorf("there is no context %s", name),
+		didYouMean(name, slices.Collect(maps.Keys(c.Contexts)), `see "pyro-cluster context list"`))
 }

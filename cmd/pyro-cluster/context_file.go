@@ -14,6 +14,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/versions"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/parse"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/yamlfile"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 )
 
 // contextsVersion is the newest format of the file that this program reads.
@@ -24,7 +25,7 @@ type contextStore struct {
 	dir string // the configuration directory; empty if there is none
 }
 
-func (g *globals) contexts() contextStore { return contextStore{g.env.configDir} }
+func contextsOf(e *env.Env) contextStore { return contextStore{e.Machine.ConfigDir} }
 
 func (s contextStore) path() string { return filepath.Join(s.dir, "contexts.yaml") }
 
@@ -38,9 +39,9 @@ func (s contextStore) read() (*contexts, error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return all, nil
 	} else if _, ok := errors.AsType[*fs.PathError](err); ok {
-		return nil, usageError(err, "make it readable")
+		return nil, env.UsageError(err, "make it readable")
 	} else if err != nil {
-		return nil, &failure{exitDamaged, err, "correct or delete it"}
+		return nil, env.Fail(env.ExitDamaged, err, "correct or delete it")
 	}
 	entries, err := yamlfile.Settings(root)
 	if err != nil {
@@ -101,9 +102,9 @@ func (s contextStore) readContext(context yamlfile.Entry) (map[string]string, er
 	for _, e := range entries {
 		values, ok := e.List()
 		switch {
-		case !slices.Contains(connectionFlags, e.Name()):
+		case !slices.Contains(env.ConnectionFlags, e.Name()):
 			return nil, s.damaged(&yamlfile.Error{Line: e.Line, Text: fmt.Sprintf("context %s: unknown key %q", context.Key, e.Key)},
-				didYouMean(e.Key, connectionFlags, "a context holds "+strings.Join(connectionFlags, ", ")))
+				didYouMean(e.Key, env.ConnectionFlags, "a context holds "+strings.Join(env.ConnectionFlags, ", ")))
 		case !ok && !yamlfile.IsNull(e.Value), len(values) > 1 && e.Name() != "ns":
 			return nil, s.damaged(&yamlfile.Error{Line: e.Line, Text: fmt.Sprintf("context %s: %s has no plain value", context.Key, e.Key)},
 				"write KEY: VALUE; only ns takes a list")
@@ -114,13 +115,13 @@ func (s contextStore) readContext(context yamlfile.Entry) (map[string]string, er
 }
 
 func (s contextStore) damaged(err error, hint string) error {
-	return &failure{exitDamaged, inFile(s.path(), err), hint}
+	return env.Fail(env.ExitDamaged, inFile(s.path(), err), hint)
 }
 
 // update replaces the file atomically, readable only by its owner.
 func (s contextStore) update(change func(*contexts) error) error {
 	if s.dir == "" {
-		return usageError(errors.New("there is no configuration directory"), "set HOME or XDG_CONFIG_HOME")
+		return env.UsageError(errors.New("there is no configuration directory"), "set HOME or XDG_CONFIG_HOME")
 	}
 	all, err := s.read()
 	if err != nil {

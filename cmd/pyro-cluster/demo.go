@@ -8,6 +8,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/otlp"
 )
 
@@ -52,8 +53,8 @@ func newReplica(id string, t *otlp.Traces) (*core.Daemon, python.URI, error) {
 
 // checkNode looks the demo group up at one node and calls the resulting URI, as a stock Pyro5
 // program does.
-func (g *globals) checkNode(ctx context.Context, address string) error {
-	c, err := g.clientOf([]string{address})
+func checkNode(ctx context.Context, e *env.Env, address string) error {
+	c, err := e.ClientOf([]string{address})
 	if err != nil {
 		return err
 	}

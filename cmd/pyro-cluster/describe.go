@@ -15,10 +15,11 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/introspect"
 )
 
-func newDescribe(g *globals) *cobra.Command {
+func newDescribe(e *env.Env) *cobra.Command {
 	f := &callFlags{}
 	cmd := &cobra.Command{
 		Use:   "describe OBJECT",
@@ -30,30 +31,30 @@ descriptions, and the code that "pyro-cluster gen" generates does so.  Servers t
 default values or docstrings.  Stock Pyro servers publish only the names of methods and attributes.  For a replicated Python object, the nodes
 also publish only these names.`,
 		Example: "  pyro-cluster describe PYRONAME:jokegen\n  pyro-cluster describe PYRO:bank@db1.example.org:7000 -o json",
-		Args:    exactly("OBJECT"),
+		Args:    env.Exactly("OBJECT"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			d, err := g.describeArg(cmd, args[0], f)
+			d, err := describeArg(e, cmd, args[0], f)
 			if err != nil {
 				return err
 			}
-			return g.print(cmd.OutOrStdout(), d.value(), d.write)
+			return e.Print(cmd.OutOrStdout(), d.value(), d.write)
 		},
 	}
 	f.addHandshake(cmd.Flags())
 	return cmd
 }
 
-func (g *globals) describeArg(cmd *cobra.Command, object string, f *callFlags) (*described, error) {
+func describeArg(e *env.Env, cmd *cobra.Command, object string, f *callFlags) (*described, error) {
 	ref, err := python.ParseReference(object)
 	if err != nil {
-		return nil, usageError(badReference(object, err), hintReference(object))
+		return nil, env.UsageError(env.BadReference(object, err), hintReference(object))
 	}
-	ctx, cancel, err := g.context(cmd)
+	ctx, cancel, err := e.Context(cmd)
 	if err != nil {
 		return nil, err
 	}
 	defer cancel()
-	return g.describe(ctx, ref, f)
+	return describe(ctx, e, ref, f)
 }
 
 // described is the metadata of a remote object.
@@ -73,16 +74,16 @@ func (d *described) isReplicated() bool {
 }
 
 // describe asks the first server of ref that answers.
-func (g *globals) describe(ctx context.Context, ref python.Reference, f *callFlags) (*described, error) {
-	target, err := f.target(ctx, g, ref)
+func describe(ctx context.Context, e *env.Env, ref python.Reference, f *callFlags) (*described, error) {
+	target, err := f.target(ctx, e, ref)
 	if err != nil {
 		return nil, err
 	}
-	return g.describeGroup(ctx, target, f)
+	return describeGroup(ctx, e, target, f)
 }
 
-func (g *globals) describeGroup(ctx context.Context, target failover.Group, f *callFlags) (*described, error) {
-	opts, err := f.proxy(g)
+func describeGroup(ctx context.Context, e *env.Env, target failover.Group, f *callFlags) (*described, error) {
+	opts, err := f.proxy(e)
 	if err != nil {
 		return nil, err
 	}
@@ -95,8 +96,8 @@ func (g *globals) describeGroup(ctx context.Context, target failover.Group, f *c
 			return d, nil
 		}
 	}
-	code, hint := classifyUnreachable(rootCause(err), "--handshake-file", hintServers)
-	return nil, &failure{code, unreachable(target.Name, err), hint}
+	code, hint := env.ClassifyUnreachable(env.RootCause(err), "--handshake-file", env.HintServers)
+	return nil, env.Fail(code, env.Unreachable(target.Name, err), hint)
 }
 
 // rank puts members that are alive first.
@@ -157,7 +158,7 @@ func (d *described) write(w io.Writer) {
 	}
 	class := ""
 	if d.details != nil && d.details.Class != "" {
-		class = " (" + printableText(d.details.Class) + ")"
+		class = " (" + env.Printable(d.details.Class) + ")"
 	}
 	fmt.Fprintf(w, "%s%s at %s\n", d.name, class, from)
 	if d.details != nil && d.details.Doc != "" {
@@ -178,7 +179,7 @@ func (d *described) write(w io.Writer) {
 		if len(notes) > 0 {
 			signature += "  [" + strings.Join(notes, ", ") + "]"
 		}
-		fmt.Fprintf(w, "  %s%s\n", m.Name, printableText(signature))
+		fmt.Fprintf(w, "  %s%s\n", m.Name, env.Printable(signature))
 		if m.Doc != "" {
 			writeIndented(w, m.Doc)
 		}
@@ -195,11 +196,9 @@ func (d *described) write(w io.Writer) {
 
 func writeIndented(w io.Writer, text string) {
 	for line := range strings.Lines(strings.TrimSpace(text)) {
-		fmt.Fprintf(w, "      %s\n", printableText(strings.TrimRight(line, "\n")))
+		fmt.Fprintf(w, "      %s\n", env.Printable(strings.TrimRight(line, "\n")))
 	}
 }
-
-func printableText(s string) string { return strings.Map(printable, s) }
 
 // maxNamed is how many methods an error names.
 const maxNamed = 8

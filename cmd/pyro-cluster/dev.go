@@ -18,6 +18,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/gateway"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 	"github.com/pyro-cluster/pyro-cluster/server"
 )
@@ -30,7 +31,7 @@ const (
 // dev is a whole cluster in one process: real nodes with real raft over TCP, and a group of demo
 // replicas.
 type dev struct {
-	g       *globals
+	env     *env.Env
 	port    int
 	dataDir string // empty means a temporary one
 	log     string
@@ -40,8 +41,8 @@ type dev struct {
 	out     io.Writer
 }
 
-func newDev(g *globals) *cobra.Command {
-	d := &dev{g: g, log: "error", format: "text"}
+func newDev(e *env.Env) *cobra.Command {
+	d := &dev{env: e, log: "error", format: "text"}
 	cmd := &cobra.Command{
 		Use:   "dev",
 		Short: "Run three nodes and a demo object group in this process",
@@ -50,9 +51,9 @@ the object group "jokegen" with three replicas.  It prints some commands to try,
 
 If --port is P, the nodes' Pyro ports are P, P+100 and P+200.  Each node uses the three ports after its Pyro port for UDP, Raft and HTTP.`,
 		Example: "  pyro-cluster dev\n  pyro-cluster dev --port 19090 --data-dir ./data",
-		Args:    exactly(),
+		Args:    env.Exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			defer asService(cmd)()
+			defer env.AsService(cmd)()
 			d.out = cmd.OutOrStdout()
 			return d.run(cmd)
 		},
@@ -60,16 +61,16 @@ If --port is P, the nodes' Pyro ports are P, P+100 and P+200.  Each node uses th
 	flags := cmd.Flags()
 	flags.IntVar(&d.port, "port", python.DefaultPort, "Pyro `port` of the first node")
 	flags.StringVar(&d.dataDir, "data-dir", "", "data `directory`, which is kept and reused at the next start (default: a temporary directory)")
-	flags.Var(&enum{&d.log, []string{"debug", "info", "warn", "error"}}, "log-level", "minimum log level")
-	flags.Var(&enum{&d.format, []string{"text", "json"}}, "log-format", "format of log messages")
+	flags.Var(env.Choice(&d.log, "debug", "info", "warn", "error"), "log-level", "minimum log level")
+	flags.Var(env.Choice(&d.format, "text", "json"), "log-format", "format of log messages")
 	flags.BoolVar(&d.pprof, "pprof", false, "serve Go runtime profiles under /debug/pprof on the HTTP ports")
 	flags.BoolVar(&d.pickle, "accept-pickle", false, acceptPickleUsage)
-	return without(cmd, append(securityFlags, "ns", "output")...)
+	return env.Without(cmd, append(env.SecurityFlags, "ns", "output")...)
 }
 
 func (d *dev) run(cmd *cobra.Command) (err error) {
 	if last := d.port + (devNodes-1)*devStep + 3; d.port < 1 || last > 65535 {
-		return usageError(fmt.Errorf("--port is %d, and ports up to %d are needed", d.port, last), "give a port from 1 to 65332")
+		return env.UsageError(fmt.Errorf("--port is %d, and ports up to %d are needed", d.port, last), "give a port from 1 to 65332")
 	}
 	began := time.Now()
 	kept := d.dataDir != ""
@@ -106,7 +107,7 @@ func (d *dev) addresses() []string {
 // bind binds the sockets of all nodes before anything is written.
 func (d *dev) bind(cmd *cobra.Command) ([]*server.Node, error) {
 	log, about := nodeLog(cmd, d.log, d.format)
-	spans := d.g.traces.LogTo(log).Provider()
+	spans := d.env.Traces.LogTo(log).Provider()
 	peers := make([]string, devNodes)
 	for i := range peers {
 		peers[i] = join("localhost", d.port+i*devStep+2)
@@ -126,9 +127,9 @@ func (d *dev) bind(cmd *cobra.Command) ([]*server.Node, error) {
 		})
 		if err != nil {
 			closeAll(nodes)
-			err = nodeError(err, exitFailed)
-			if f, ok := errors.AsType[*failure](err); ok {
-				f.hint = fmt.Sprintf("stop its user, or choose another --port; %d to %d are needed", d.port, d.port+(devNodes-1)*devStep+3)
+			err = nodeError(err, env.ExitFailed)
+			if f, ok := errors.AsType[*env.Failure](err); ok {
+				f.Hint = fmt.Sprintf("stop its user, or choose another --port; %d to %d are needed", d.port, d.port+(devNodes-1)*devStep+3)
 			}
 			return nil, err
 		}
@@ -166,10 +167,10 @@ func (d *dev) claimDir() error {
 		return err
 	}
 	if err := json.Unmarshal(text, &kept); err != nil {
-		return &failure{exitDamaged, fmt.Errorf("read %s: %w", file, err), "choose another --data-dir"}
+		return env.Fail(env.ExitDamaged, fmt.Errorf("read %s: %w", file, err), "choose another --data-dir")
 	}
 	if kept.Port != d.port {
-		return usageError(fmt.Errorf("%s belongs to a cluster on port %d", d.dataDir, kept.Port), fmt.Sprintf("give --port %d, or another --data-dir", kept.Port))
+		return env.UsageError(fmt.Errorf("%s belongs to a cluster on port %d", d.dataDir, kept.Port), fmt.Sprintf("give --port %d, or another --data-dir", kept.Port))
 	}
 	return nil
 }
@@ -185,7 +186,7 @@ func (d *dev) serve(ctx context.Context, nodes []*server.Node, began time.Time) 
 	for _, n := range nodes {
 		all.Go(func() {
 			if err := n.Run(running); err != nil {
-				fail(nodeError(err, exitFailed))
+				fail(nodeError(err, env.ExitFailed))
 			}
 		})
 	}
@@ -208,7 +209,7 @@ func (d *dev) serveDemo(ctx context.Context, fail context.CancelCauseFunc, nodes
 		// The ids are the same in every run, so joining replaces the members that an earlier run left
 		// in a kept directory.
 		id := fmt.Sprintf("replica-%d", i+1)
-		daemon, uri, err := newReplica(id, d.g.traces)
+		daemon, uri, err := newReplica(id, d.env.Traces)
 		if err != nil {
 			return err
 		}
@@ -233,7 +234,7 @@ func (d *dev) serveDemo(ctx context.Context, fail context.CancelCauseFunc, nodes
 // start waits for the nodes, makes the replicas members of the group, and checks that calls work
 // through each node.
 func (d *dev) start(ctx context.Context, members map[string]python.URI, nodes []*server.Node) error {
-	ctx, cancel := context.WithTimeout(ctx, d.g.timeout)
+	ctx, cancel := context.WithTimeout(ctx, d.env.Timeout)
 	defer cancel()
 	for _, n := range nodes {
 		if err := n.Ready(ctx); errors.Is(err, server.ErrStopped) {
@@ -243,19 +244,19 @@ func (d *dev) start(ctx context.Context, members map[string]python.URI, nodes []
 			return err
 		}
 	}
-	c, err := d.g.clientOf(d.addresses())
+	c, err := d.env.ClientOf(d.addresses())
 	if err != nil {
 		return err
 	}
 	defer c.Close()
 	for id, uri := range members {
 		if _, err := c.Join(ctx, demoGroup, uri, naming.JoinOptions{Member: id}); err != nil {
-			return fmt.Errorf("join %s: %w", demoGroup, namingError(err, d.addresses()))
+			return fmt.Errorf("join %s: %w", demoGroup, env.NamingError(err, d.addresses()))
 		}
 	}
 	fmt.Fprintf(d.out, "object group %s: %d replicas\n", demoGroup, len(members))
 	for i := range devNodes {
-		if err := d.g.checkNode(ctx, d.address(i)); err != nil {
+		if err := checkNode(ctx, d.env, d.address(i)); err != nil {
 			return err
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/ports"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
@@ -47,7 +48,7 @@ func TestDevLeavesNothing(t *testing.T) {
 	if left, err := filepath.Glob(filepath.Join(temp, "*", "node?")); err != nil || len(left) != 3 {
 		t.Errorf("while it runs: directories %v, %v, want those of three nodes", left, err)
 	}
-	if r := c.stop(); r.code != exitOK || r.stderr != "" {
+	if r := c.stop(); r.code != env.ExitOK || r.stderr != "" {
 		t.Errorf("stopped: exit %d, stderr %q, want 0 and nothing", r.code, r.stderr)
 	}
 	http.DefaultClient.CloseIdleConnections()
@@ -67,7 +68,7 @@ func TestDevStopsEarly(t *testing.T) {
 	t.Parallel()
 	c := start(t, "dev", "--port", fmt.Sprint(testport.Reserve(t, devPorts...)), "--data-dir", t.TempDir())
 	c.line("three nodes:")
-	if r := c.stop(); r.code != exitOK || r.stderr != "" {
+	if r := c.stop(); r.code != env.ExitOK || r.stderr != "" {
 		t.Errorf("exit %d, stderr %q, want 0 and nothing", r.code, r.stderr)
 	}
 }
@@ -81,7 +82,7 @@ func TestDevKeepsData(t *testing.T) {
 	ns := devAddresses(base)[0]
 	must(t, "ns", "register", "bank", "PYRO:bank@localhost:7000", "--ns", ns)
 	old := must(t, "ns", "members", demoGroup, "-o", "json", "--ns", ns)
-	if r := c.stop(); r.code != exitOK {
+	if r := c.stop(); r.code != env.ExitOK {
 		t.Fatalf("stopped: exit %d, stderr %q", r.code, r.stderr)
 	}
 
@@ -100,7 +101,7 @@ func TestDevKeepsData(t *testing.T) {
 			t.Errorf("member of the earlier life: %+v", m)
 		}
 	}
-	if r := c.stop(); r.code != exitOK {
+	if r := c.stop(); r.code != env.ExitOK {
 		t.Errorf("stopped: exit %d, stderr %q", r.code, r.stderr)
 	}
 }
@@ -242,7 +243,7 @@ func TestCommands(t *testing.T) {
 	t.Run("transfer", func(t *testing.T) { testTransfer(t, all) })
 	t.Run("traceback", func(t *testing.T) {
 		r := cli(t, "call", jokegen, "joke", "--traceback")
-		if r.code != exitFailed || !strings.HasPrefix(r.stderr, "Traceback") || !strings.HasPrefix(r.lastLine(), "pyro-cluster: call: TypeError: ") {
+		if r.code != env.ExitFailed || !strings.HasPrefix(r.stderr, "Traceback") || !strings.HasPrefix(r.lastLine(), "pyro-cluster: call: TypeError: ") {
 			t.Errorf("exit %d, stderr %q; want a traceback and the line of the error", r.code, r.stderr)
 		}
 	})
@@ -251,23 +252,23 @@ func TestCommands(t *testing.T) {
 // testCompletion: a shell is offered the names that are registered, and the methods of an object,
 // and nothing when nobody answers.
 func testCompletion(t *testing.T, ns, nobody string) {
-	env := environment{variables: map[string]string{"PCLUSTER_NS": ns}}
-	silent := environment{variables: map[string]string{"PCLUSTER_NS": nobody}}
+	machine := env.Machine{Variables: map[string]string{"PCLUSTER_NS": ns}}
+	silent := env.Machine{Variables: map[string]string{"PCLUSTER_NS": nobody}}
 	for _, c := range []struct {
-		env  environment
+		env  env.Machine
 		args []string
 		want string
 	}{
-		{env, []string{"call", "PYRONAME:j"}, "PYRONAME:jokegen\n:4\n"},
-		{env, []string{"call", "PYRONAME:jokegen", ""}, "joke\nwho\n:4\n"},
-		{env, []string{"call", "PYRONAME:jokegen", "joke", ""}, ":4\n"},
-		{env, []string{"describe", "PYRONAME:j"}, "PYRONAME:jokegen\n:4\n"},
-		{env, []string{"ns", "lookup", "j"}, "jokegen\n:4\n"},
-		{env, []string{"cluster", "remove", "node"}, "node1\nnode2\nnode3\n:4\n"},
-		{env, []string{"ns", "list", "--output", ""}, "table\njson\n:4\n"},
+		{machine, []string{"call", "PYRONAME:j"}, "PYRONAME:jokegen\n:4\n"},
+		{machine, []string{"call", "PYRONAME:jokegen", ""}, "joke\nwho\n:4\n"},
+		{machine, []string{"call", "PYRONAME:jokegen", "joke", ""}, ":4\n"},
+		{machine, []string{"describe", "PYRONAME:j"}, "PYRONAME:jokegen\n:4\n"},
+		{machine, []string{"ns", "lookup", "j"}, "jokegen\n:4\n"},
+		{machine, []string{"cluster", "remove", "node"}, "node1\nnode2\nnode3\n:4\n"},
+		{machine, []string{"ns", "list", "--output", ""}, "table\njson\n:4\n"},
 		{silent, []string{"call", ""}, ":4\n"},
-		{silent, []string{"call", "PYRO:x@" + nobody, ""}, ":4\n"},
-		{environment{variables: map[string]string{"PCLUSTER_TIMEOUT": "x"}}, []string{"call", ""}, ":4\n"},
+		{machine, []string{"call", "PYRO:x@" + nobody, ""}, ":4\n"},
+		{env.Machine{Variables: map[string]string{"PCLUSTER_TIMEOUT": "x"}}, []string{"call", ""}, ":4\n"},
 	} {
 		args := append([]string{"__complete"}, c.args...)
 		r := cliIn(t, c.env, "", args...)
@@ -299,18 +300,18 @@ func testRegisterFrom(t *testing.T, ns, nobody string) {
 		code           int
 		stdout, stderr string
 	}{
-		{"some lines are refused", lines + "bulk.three PYRO:x@h:1\nbulk.four\nbulk.five x\n", nil, exitFailed, "registered bulk.three\n",
+		{"some lines are refused", lines + "bulk.three PYRO:x@h:1\nbulk.four\nbulk.five x\n", nil, env.ExitFailed, "registered bulk.three\n",
 			"pyro-cluster: ns register: line 2: name already registered: bulk.bank: replace it with --force\n" +
 				"pyro-cluster: ns register: line 4: name already registered: bulk.till: replace it with --force\n" +
 				"pyro-cluster: ns register: line 6: \"bulk.four\" has no URI: write NAME URI [TAG...]\n" +
 				"pyro-cluster: ns register: line 7: \"x\": invalid uri: give a URI such as PYRO:object@host:port\n" +
 				"pyro-cluster: ns register: 4 names not registered: see the lines above\n"},
-		{"as JSON", lines, []string{"--force", "-o", "json"}, exitOK,
+		{"as JSON", lines, []string{"--force", "-o", "json"}, env.ExitOK,
 			`{"name":"bulk.bank","uri":"PYRO:bank@localhost:7000","tags":["open","branch:1"]}` + "\n" + `{"name":"bulk.till","uri":"PYRO:till@localhost:7001","tags":[]}` + "\n", ""},
-		{"a long line", "a PYRO:x@h:1\n" + strings.Repeat("x", 70000), []string{"--force"}, exitFailed, "registered a\n",
+		{"a long line", "a PYRO:x@h:1\n" + strings.Repeat("x", 70000), []string{"--force"}, env.ExitFailed, "registered a\n",
 			"pyro-cluster: ns register: line 2: longer than 65536 bytes: write NAME URI [TAG...]\n"},
-		{"nothing", "", nil, exitOK, "", ""},
-		{"nobody answers", lines, []string{"--ns", nobody, "--timeout", "300ms"}, exitUnreachable, "", "?"},
+		{"nothing", "", nil, env.ExitOK, "", ""},
+		{"nobody answers", lines, []string{"--ns", nobody, "--timeout", "300ms"}, env.ExitUnreachable, "", "?"},
 	}
 	for _, s := range steps {
 		if !slices.Contains(s.flags, "--ns") {
@@ -331,7 +332,7 @@ func testConfirmedRemoval(t *testing.T, ns string) {
 		must(t, "ns", "register", name, "PYRO:x@localhost:1", "--ns", ns)
 	}
 	r := cliInput(t, "y\n", "ns", "remove", "--regex", `temp\.`, "--ns", ns)
-	if r.code != exitOK || r.stdout != "removed 2 names\n" || r.stderr != "remove 2 names? [y/N] " {
+	if r.code != env.ExitOK || r.stdout != "removed 2 names\n" || r.stderr != "remove 2 names? [y/N] " {
 		t.Errorf("got exit %d, stdout %q, stderr %q", r.code, r.stdout, r.stderr)
 	}
 }

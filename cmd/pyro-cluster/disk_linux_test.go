@@ -7,6 +7,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 )
 
 // TestServerFullDisk runs a node on a file system without room, at its start and later.
@@ -28,7 +30,7 @@ func TestServerFullDisk(t *testing.T) {
 		}
 		r := cli(t, oneNode(filepath.Join(dir, "data"))...)
 		want := "pyro-cluster: server: make data directory: mkdir " + dir + "/data: read-only file system: check --data-dir"
-		if r.code != exitFailed || r.lastLine() != want {
+		if r.code != env.ExitFailed || r.lastLine() != want {
 			t.Errorf("exit %d, %q; want 1 and %q", r.code, r.lastLine(), want)
 		}
 	})
@@ -41,11 +43,11 @@ func TestServerFullDisk(t *testing.T) {
 		ns := join(uri.Host, uri.Port)
 		for i := 0; ; i++ {
 			r := cli(t, "ns", "register", fmt.Sprintf("name-%d", i), "PYRO:x@localhost:1", "--tag", strings.Repeat("x", 10000), "--ns", ns, "--timeout", "3s")
-			if r.code == exitOK && i < 1000 {
+			if r.code == env.ExitOK && i < 1000 {
 				continue
 			}
 			t.Logf("register: exit %d, %s", r.code, r.stderr)
-			if r.code != exitUnreachable && r.code != exitFailed {
+			if r.code != env.ExitUnreachable && r.code != env.ExitFailed {
 				t.Errorf("register on a full disk: exit %d, stderr %q; want 1 or 3", r.code, r.stderr)
 			}
 			break
@@ -57,7 +59,7 @@ func TestServerFullDisk(t *testing.T) {
 func wantFull(t *testing.T, r result) {
 	t.Helper()
 	t.Logf("%s", r.lastLine())
-	if r.code != exitFailed || !strings.HasPrefix(r.lastLine(), "pyro-cluster: server: ") || !strings.HasSuffix(r.lastLine(), "no space left on device: make room for --data-dir") {
+	if r.code != env.ExitFailed || !strings.HasPrefix(r.lastLine(), "pyro-cluster: server: ") || !strings.HasSuffix(r.lastLine(), "no space left on device: make room for --data-dir") {
 		t.Errorf("exit %d, %q; want 1 and a line about the room", r.code, r.lastLine())
 	}
 }

@@ -7,7 +7,8 @@
 //	pyro-cluster call      call a method
 //	pyro-cluster cluster   the nodes
 //
-// The package parses arguments, calls a library and prints the result.  commands.go lists the commands,
-// and package server is the node.  Every command ends with one of the exit codes in errors.go, and an
-// error is one line on stderr: "pyro-cluster: what: why: what to do".
+// A command parses arguments, calls a library and prints the result.  commands.go lists the commands, and
+// [github.com/pyro-cluster/pyro-cluster/internal/cli/env] explains how to write one.  Package server is the node.
+// Every command ends with one of the exit codes in package env, and an error is one line on stderr:
+// "pyro-cluster: what: why: what to do".
 package main

@@ -11,11 +11,12 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-func newClusterDrain(g *globals) *cobra.Command {
+func newClusterDrain(e *env.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "drain NODE",
 		Short: "Mark a node as not ready, before maintenance",
@@ -24,30 +25,30 @@ The node gives up leadership, but it still votes and still serves the clients th
 
 The node stays drained until you run "pyro-cluster cluster undrain" or it restarts.  The last ready node cannot be drained.`,
 		Example: "  pyro-cluster cluster drain n2",
-		Args:    exactly("NODE"),
-		RunE:    func(cmd *cobra.Command, args []string) error { return g.drain(cmd, "drain", args[0]) },
+		Args:    env.Exactly("NODE"),
+		RunE:    func(cmd *cobra.Command, args []string) error { return drain(e, cmd, "drain", args[0]) },
 	}
 }
 
-func newClusterUndrain(g *globals) *cobra.Command {
+func newClusterUndrain(e *env.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:     "undrain NODE",
 		Short:   "Put a drained node back into service",
 		Example: "  pyro-cluster cluster undrain n2",
-		Args:    exactly("NODE"),
-		RunE:    func(cmd *cobra.Command, args []string) error { return g.drain(cmd, "undrain", args[0]) },
+		Args:    env.Exactly("NODE"),
+		RunE:    func(cmd *cobra.Command, args []string) error { return drain(e, cmd, "undrain", args[0]) },
 	}
 }
 
 // drain calls the method "drain" or "undrain" at the node itself.
-func (g *globals) drain(cmd *cobra.Command, method, node string) error {
-	return g.withClient(cmd, func(ctx context.Context, c *naming.Client) error {
+func drain(e *env.Env, cmd *cobra.Command, method, node string) error {
+	return e.WithClient(cmd, func(ctx context.Context, c *naming.Client) error {
 		// Views waits for every node, so a frozen one would use up the time of the call below.
-		asking, cancel := context.WithTimeout(ctx, g.timeout/2)
+		asking, cancel := context.WithTimeout(ctx, e.Timeout/2)
 		defer cancel()
 		views, err := c.Views(asking)
 		if err != nil {
-			return g.viewsError(err)
+			return e.ViewsError(err)
 		}
 		nodes := diagnosis.Merge(views)
 		i := diagnosis.Find(diagnosis.Infos(nodes), node)
@@ -58,12 +59,12 @@ func (g *globals) drain(cmd *cobra.Command, method, node string) error {
 		// Whether the target is ready does not matter: it may only be waiting for an election.
 		isOtherReady := func(n diagnosis.Node) bool { return n.Ready && n.ID != target.ID }
 		if method == "drain" && !target.IsDrained() && !slices.ContainsFunc(nodes, isOtherReady) {
-			return &failure{exitFailed, errors.New("no other node is ready"), `see "pyro-cluster status"`}
+			return env.Fail(env.ExitFailed, errors.New("no other node is ready"), `see "pyro-cluster status"`)
 		}
 		if target.PyroAddress == "" {
-			return &failure{exitUnreachable, fmt.Errorf("%s has not published its address yet", node), "try again"}
+			return env.Fail(env.ExitUnreachable, fmt.Errorf("%s has not published its address yet", node), "try again")
 		}
-		opts, err := g.nodeProxy()
+		opts, err := e.NodeProxy()
 		if err != nil {
 			return err
 		}
@@ -78,15 +79,15 @@ func (g *globals) drain(cmd *cobra.Command, method, node string) error {
 			}
 		}
 		switch {
-		case isUnanswered(err):
-			code, hint := classifyUnreachable(err, "--secret-file", "check that it runs")
-			return &failure{code, unreachable(node, err), hint}
+		case env.IsUnanswered(err):
+			code, hint := env.ClassifyUnreachable(err, "--secret-file", "check that it runs")
+			return env.Fail(code, env.Unreachable(node, err), hint)
 		case errors.Is(err, python.ValueError) && sharesAddress(nodes, target):
-			return &failure{exitFailed, fmt.Errorf("another node has the address of %s too: %w", node, err), `see "pyro-cluster status"`}
+			return env.Fail(env.ExitFailed, fmt.Errorf("another node has the address of %s too: %w", node, err), `see "pyro-cluster status"`)
 		case err != nil:
 			return err
 		}
-		return g.print(cmd.OutOrStdout(), map[string]string{method + "ed": node}, func(w io.Writer) { fmt.Fprintf(w, "%sed %s\n", method, node) })
+		return e.Print(cmd.OutOrStdout(), map[string]string{method + "ed": node}, func(w io.Writer) { fmt.Fprintf(w, "%sed %s\n", method, node) })
 	})
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/tier"
 	"github.com/pyro-cluster/pyro-cluster/server"
@@ -34,12 +35,12 @@ func TestDrain(t *testing.T) {
 		t.Errorf("readyz of a drained node: got %q", got)
 	}
 	eventually(t, "the leader", other.Name(), func() string { return c.Leader().Name() })
-	if r := cli(t, "cluster", "drain", "node9", ns); r.code != exitNotFound {
+	if r := cli(t, "cluster", "drain", "node9", ns); r.code != env.ExitNotFound {
 		t.Errorf("an unknown node: got %+v", r)
 	}
 	refused := func(n *servertest.Node) {
 		t.Helper()
-		if r := cli(t, "cluster", "drain", n.Name(), ns); r.code != exitFailed || !strings.Contains(r.stderr, "no other node is ready") {
+		if r := cli(t, "cluster", "drain", n.Name(), ns); r.code != env.ExitFailed || !strings.Contains(r.stderr, "no other node is ready") {
 			t.Errorf("drain of the last node: got %+v", r)
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pyro-cluster/pyro-cluster/events"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/tier"
 	"github.com/pyro-cluster/pyro-cluster/server/servertest"
@@ -31,10 +32,10 @@ type effect struct {
 
 var nameEffects = []effect{
 	{line: "ns register new $LIVE", changes: "name new"},
-	{line: "ns register shop $DEAD", code: exitFailed},
-	{line: "ns register bank $DEAD", code: exitFailed},
+	{line: "ns register shop $DEAD", code: env.ExitFailed},
+	{line: "ns register bank $DEAD", code: env.ExitFailed},
 	{line: "ns register shop $DEAD --force", changes: "name shop"},
-	{line: "ns register --from -", input: "bank $DEAD\nshop.c $LIVE", changes: "name shop.c", code: exitFailed},
+	{line: "ns register --from -", input: "bank $DEAD\nshop.c $LIVE", changes: "name shop.c", code: env.ExitFailed},
 	{line: "ns set-metadata shop open", changes: "name shop"},
 	{line: "ns join bank $LIVE --member db3", changes: "member bank db3"},
 	{line: "ns set-metadata bank v2", changes: "group bank"},
@@ -45,14 +46,14 @@ var nameEffects = []effect{
 	{line: "ns leave pair asker", changes: "group pair, member pair asker", says: "all its members get calls"},
 	{line: "ns leave gone --dead", changes: "group gone, member gone asker"},
 
-	{line: "ns import -", input: `{"name":"shop","uri":"$LIVE"} {"name":"lost","uri":"$LIVE"}`, changes: "name lost", code: exitFailed},
+	{line: "ns import -", input: `{"name":"shop","uri":"$LIVE"} {"name":"lost","uri":"$LIVE"}`, changes: "name lost", code: env.ExitFailed},
 	{line: "ns import -", input: `{"name":"bank","tags":["v2","contract:old"],"members":[{"member":"db1","uri":"$LIVE"}]}`},
-	{line: "ns import -", input: `{"name":"bank","members":[{"member":"db1","uri":"$DEAD"}]}`, code: exitFailed, says: "bank is a group"},
-	{line: "ns import -", input: `{"name":"bank","members":[{"member":"db1","uri":"$LIVE","primary":true}]}`, code: exitFailed},
-	{line: "ns import -", input: `{"name":"bank","tags":["v1"]}`, code: exitFailed},
-	{line: "ns import -", input: `{"name":"bank2","members":[{"member":"retired","uri":"$DEAD"}]}`, code: exitFailed},
-	{line: "ns import -", input: `{"name":"shop","members":[{"member":"db1","uri":"$LIVE"}]}`, code: exitFailed},
-	{line: "ns import -", input: `{"name":"new","tags":["v1"]}`, code: exitFailed},
+	{line: "ns import -", input: `{"name":"bank","members":[{"member":"db1","uri":"$DEAD"}]}`, code: env.ExitFailed, says: "bank is a group"},
+	{line: "ns import -", input: `{"name":"bank","members":[{"member":"db1","uri":"$LIVE","primary":true}]}`, code: env.ExitFailed},
+	{line: "ns import -", input: `{"name":"bank","tags":["v1"]}`, code: env.ExitFailed},
+	{line: "ns import -", input: `{"name":"bank2","members":[{"member":"retired","uri":"$DEAD"}]}`, code: env.ExitFailed},
+	{line: "ns import -", input: `{"name":"shop","members":[{"member":"db1","uri":"$LIVE"}]}`, code: env.ExitFailed},
+	{line: "ns import -", input: `{"name":"new","tags":["v1"]}`, code: env.ExitFailed},
 	{line: "ns import -", input: `{"name":"pair","tags":["contract:old"],"members":[{"member":"first","uri":"$LIVE"},{"member":"second","uri":"$LIVE"}]}`},
 	{line: "ns import - --force", input: `{"name":"bank","members":[{"member":"db1","uri":"$DEAD"}]}`, changes: "member bank db1"},
 	// These imports complete what an interrupted one has left, whichever member is missing.
@@ -64,7 +65,7 @@ var nameEffects = []effect{
 		changes: "member tills t2"},
 
 	{line: "ns remove shop", changes: "name shop"},
-	{line: "ns remove --prefix shop.", code: exitFailed},
+	{line: "ns remove --prefix shop.", code: env.ExitFailed},
 	{line: "ns remove --regex shop.a --yes", changes: "name shop.a"},
 	{line: "ns remove --prefix shop. --yes", changes: "name shop.b, name shop.c"},
 	{line: "ns remove bank", changes: "group bank, member bank db1, member bank db2"},
@@ -93,9 +94,9 @@ var nodeEffects = []effect{
 
 // deadNodeEffects run after node3 has died, and while node2 answers at its address.
 var deadNodeEffects = []effect{
-	{line: "cluster drain node3", code: exitFailed},
+	{line: "cluster drain node3", code: env.ExitFailed},
 	{line: "cluster drain node2", changes: "drained node2"},
-	{line: "cluster undrain node3", code: exitFailed},
+	{line: "cluster undrain node3", code: env.ExitFailed},
 	{line: "cluster remove node3", changes: "node node3"},
 }
 
@@ -108,7 +109,7 @@ var replicaEffects = []effect{
 	{line: "replicate state ledger --file $DIR/state", mayChange: ledgerLog},
 	{line: "replicate load ledger $DIR/state --backup $DIR/replaced", changes: ledgerLog},
 	{line: "replicate resume ledger", mayChange: ledgerLog},
-	{line: "replicate skip ledger", mayChange: ledgerLog, code: exitFailed},
+	{line: "replicate skip ledger", mayChange: ledgerLog, code: env.ExitFailed},
 	{line: "replicate end ledger", changes: ledgerLog + ", topic $replicated.ledger"},
 }
 
@@ -136,7 +137,7 @@ func TestEachCommandHasItsEffects(t *testing.T) {
 			walk(cmd)
 		}
 	}
-	walk(newRoot(environment{}))
+	walk(newRoot(newEnv(env.Machine{})))
 }
 
 func TestEffectsOnNamesAndEvents(t *testing.T) {

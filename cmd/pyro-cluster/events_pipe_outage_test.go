@@ -16,6 +16,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/auth"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/events"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/tier"
 )
@@ -46,7 +47,7 @@ func runPipe(ctx context.Context, args ...string) *runningPipe {
 	p := &runningPipe{in: in, code: make(chan int, 1)}
 	go func() {
 		defer stdin.Close()
-		p.code <- printError(p, run(ctx, environment{}, args, stdin, io.Discard, p))
+		p.code <- env.PrintError(p, run(ctx, env.Machine{}, args, stdin, io.Discard, p))
 	}()
 	return p
 }
@@ -91,7 +92,7 @@ func TestPipeEndsIfTheReachableNodesRefuseIt(t *testing.T) {
 	code := <-plain.code
 	text := plain.warnings()
 	namesCause := strings.Contains(text, "line 1 may not be published") && strings.Contains(text, "--secret-file")
-	if code != exitRefused || !namesCause || strings.Contains(text, "no node is reachable") {
+	if code != env.ExitRefused || !namesCause || strings.Contains(text, "no node is reachable") {
 		t.Errorf("exit %d, stderr %q, want a refusal that names the line and the secret", code, text)
 	}
 	for name, pipe := range patient {
@@ -133,7 +134,7 @@ func TestPipeThatMakesProgressIgnoresRefusals(t *testing.T) {
 	writeFile(t, nodeSecret, strings.Repeat("b", 16))
 
 	code := <-pipe.code
-	if warnings := pipe.warnings(); code != exitOK || strings.Contains(warnings, "no node accepts") {
+	if warnings := pipe.warnings(); code != env.ExitOK || strings.Contains(warnings, "no node accepts") {
 		t.Errorf("exit %d, stderr %q", code, warnings)
 	}
 }
@@ -153,7 +154,7 @@ func TestPipeWithASlowCallIgnoresRefusalsOfNewConnections(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		return nil
 	})
-	if r := cliInput(t, "first\n", "events", "pub", "orders", "-", "--ns", ns); r.code != exitOK || r.stderr != "" {
+	if r := cliInput(t, "first\n", "events", "pub", "orders", "-", "--ns", ns); r.code != env.ExitOK || r.stderr != "" {
 		t.Errorf("exit %d, stderr %q", r.code, r.stderr)
 	}
 }
@@ -316,7 +317,7 @@ func checkPipesInOutage(t *testing.T, extra time.Duration) {
 		select {
 		case code := <-kind.pipe.code:
 			warnings := kind.pipe.warnings()
-			if code != exitOK || strings.Count(warnings, "\n") != 2 || !strings.Contains(warnings, "reachable again") {
+			if code != env.ExitOK || strings.Count(warnings, "\n") != 2 || !strings.Contains(warnings, "reachable again") {
 				t.Errorf("%s: exit %d, stderr %q, want success, and a line for each end of the outage", kind.topic, code, warnings)
 			}
 		case <-time.After(deadline):

@@ -12,18 +12,19 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/events"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 )
 
 // startPipe runs a command whose standard input stays open.  wait returns its result.
-func startPipe(ctx context.Context, t *testing.T, env environment, args ...string) (in io.WriteCloser, wait func() result) {
+func startPipe(ctx context.Context, t *testing.T, machine env.Machine, args ...string) (in io.WriteCloser, wait func() result) {
 	stdin, in := io.Pipe()
 	t.Cleanup(func() { in.Close() })
 	done := make(chan result, 1)
 	go func() {
 		defer stdin.Close()
 		var stderr strings.Builder
-		code := printError(&stderr, run(ctx, env, args, stdin, io.Discard, &stderr))
+		code := env.PrintError(&stderr, run(ctx, machine, args, stdin, io.Discard, &stderr))
 		done <- result{stderr: stderr.String(), code: code}
 	}()
 	return in, func() result {
@@ -39,7 +40,7 @@ func startPipe(ctx context.Context, t *testing.T, env environment, args ...strin
 
 func wantFailure(t *testing.T, r result, text string) {
 	t.Helper()
-	if r.code == exitOK || !strings.Contains(r.stderr, text) {
+	if r.code == env.ExitOK || !strings.Contains(r.stderr, text) {
 		t.Errorf("exit %d, stderr %q, want a failure with %q", r.code, r.stderr, text)
 	}
 }
@@ -70,12 +71,12 @@ func TestPubFromAPipe(t *testing.T) {
 	})
 	t.Run("the timeout does not limit the pipe", func(t *testing.T) {
 		must(t, "events", "create", "slow", "--ns", ns)
-		in, wait := startPipe(t.Context(), t, environment{}, "events", "pub", "slow", "-", "--timeout", "3s", "--ns", ns)
+		in, wait := startPipe(t.Context(), t, env.Machine{}, "events", "pub", "slow", "-", "--timeout", "3s", "--ns", ns)
 		io.WriteString(in, "1\n")
 		time.Sleep(3100 * time.Millisecond)
 		io.WriteString(in, "2\n")
 		in.Close()
-		if r := wait(); r.code != exitOK {
+		if r := wait(); r.code != env.ExitOK {
 			t.Errorf("exit %d, stderr %q", r.code, r.stderr)
 		}
 		wantStored(t, "slow", 2)
@@ -88,14 +89,14 @@ func TestPubFromAPipeInAnOutage(t *testing.T) {
 	for name, flags := range map[string][]string{"plain": nil, "with a key": {"--key", "k"}} {
 		args := append([]string{"events", "pub", "orders", "-", "--ns", nobody}, flags...)
 		t.Run(name+" fails after --timeout", func(t *testing.T) {
-			in, wait := startPipe(t.Context(), t, environment{}, append(args, "--timeout", "100ms")...)
+			in, wait := startPipe(t.Context(), t, env.Machine{}, append(args, "--timeout", "100ms")...)
 			io.WriteString(in, "\nfirst\n")
 			wantFailure(t, wait(), "line 2 may not be published")
 		})
 		t.Run(name+" outlasts the timeout of a variable", func(t *testing.T) {
 			ctx, interrupt := context.WithCancel(t.Context())
 			defer time.AfterFunc(500*time.Millisecond, interrupt).Stop()
-			in, wait := startPipe(ctx, t, environment{variables: map[string]string{"PCLUSTER_TIMEOUT": "50ms"}}, args...)
+			in, wait := startPipe(ctx, t, env.Machine{Variables: map[string]string{"PCLUSTER_TIMEOUT": "50ms"}}, args...)
 			io.WriteString(in, "first\n")
 			wantFailure(t, wait(), "line 1 may not be published")
 			if ctx.Err() == nil {
@@ -132,7 +133,7 @@ func TestPubFromAPipeContinuesAfterADoubt(t *testing.T) {
 	}
 	go node.Serve(t.Context())
 
-	in, wait := startPipe(t.Context(), t, environment{}, "events", "pub", "orders", "-", "--ns", ln.Addr().String())
+	in, wait := startPipe(t.Context(), t, env.Machine{}, "events", "pub", "orders", "-", "--ns", ln.Addr().String())
 	io.WriteString(in, "first\n")
 	<-batches
 	io.WriteString(in, "second\n")

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/pyro-cluster/pyro-cluster/events"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 )
 
 // TestEvents publishes with the command line at one node what it subscribes to at another.
@@ -27,12 +28,12 @@ func TestEvents(t *testing.T) {
 	must(t, "events", "pub", "prices.abc.eur", "12", "--string", "--ns", nodes[2])
 	must(t, "events", "pub", "other", "1", "--ns", nodes[2])
 	r := cliInput(t, "\n \t\na line\n\n", "events", "pub", "news", "-", "--ns", nodes[1])
-	if r.code != exitOK {
+	if r.code != env.ExitOK {
 		t.Errorf("pub from stdin: exit %d, %s", r.code, r.stderr)
 	}
 	must(t, "ns", "register", "bank", "PYRO:bank@localhost:7000", "--ns", nodes[2])
 	r = sub.wait()
-	if r.code != exitOK || r.stderr != "" {
+	if r.code != env.ExitOK || r.stderr != "" {
 		t.Fatalf("sub: exit %d, stderr %q", r.code, r.stderr)
 	}
 	want := map[string][]string{ // by publisher's node the order holds
@@ -101,8 +102,8 @@ func TestEventsOfNamedCallers(t *testing.T) {
 		{"events", "remove", "prices.kept"}, {"replicate", "bank", "PYRO:bank@localhost:1", "--state", "get,set"},
 	} {
 		r := cli(t, as("joe", command...)...)
-		if r.code != exitRefused || !strings.Contains(r.lastLine(), "joe may not ") {
-			t.Errorf("%s: exit %d, %q; want %d and what joe may not", command, r.code, r.lastLine(), exitRefused)
+		if r.code != env.ExitRefused || !strings.Contains(r.lastLine(), "joe may not ") {
+			t.Errorf("%s: exit %d, %q; want %d and what joe may not", command, r.code, r.lastLine(), env.ExitRefused)
 		}
 	}
 	if got := must(t, as("joe", "events", "topics")...); !strings.Contains(got, "prices.kept") {
@@ -185,7 +186,7 @@ func TestDurableEvents(t *testing.T) {
 	}
 	for _, args := range [][]string{{"purge", "orders", "--before"}, {"replay", "orders", "--from"}, {"sub", "orders", "--durable", "new", "--from"}} {
 		r := cli(t, slices.Concat([]string{"events", "--ns", nodes}, args, []string{"20200101"})...)
-		if r.code != exitUsage || !strings.Contains(r.stderr, "beyond the end") || !strings.Contains(r.stderr, "write a date as") {
+		if r.code != env.ExitUsage || !strings.Contains(r.stderr, "beyond the end") || !strings.Contains(r.stderr, "write a date as") {
 			t.Errorf("%v 20200101: exit %d, %q; want a refusal with advice", args, r.code, r.stderr)
 		}
 	}
@@ -213,7 +214,7 @@ func TestDurableEvents(t *testing.T) {
 	run("remove", "orders")
 	for _, args := range [][]string{{"info", "orders"}, {"remove", "orders"}, {"pub", "orders", "x", "--id", "i"}, {"replay", "orders"}} {
 		r := cli(t, append([]string{"events", "--ns", nodes}, args...)...)
-		if r.code != exitNotFound || !strings.Contains(r.stderr, "orders") {
+		if r.code != env.ExitNotFound || !strings.Contains(r.stderr, "orders") {
 			t.Errorf("%v of a topic that is gone: exit %d, %q", args, r.code, r.stderr)
 		}
 	}

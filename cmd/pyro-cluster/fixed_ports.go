@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 )
 
 // Stored data: fixedPortsFile marks a data directory that release 0.1 created.  In that release the UDP,
@@ -49,7 +51,7 @@ func markFixedPorts(dir string) error {
 		err = errors.Join(err, f.Sync(), f.Close())
 	}
 	if err != nil {
-		return dataError(fmt.Errorf("keep the node's ports: %w", err))
+		return env.DataError(fmt.Errorf("keep the node's ports: %w", err))
 	}
 	return nil
 }

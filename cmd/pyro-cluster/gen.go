@@ -5,10 +5,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/gen"
 )
 
-func newGen() *cobra.Command {
+func newGen(*env.Env) *cobra.Command {
 	var o gen.Options
 	cmd := &cobra.Command{
 		Use:   "gen --type INTERFACE [DIRECTORY]",
@@ -39,9 +40,9 @@ See docs/gen.md.`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case len(args) > 1:
-				return exactly("DIRECTORY")(cmd, args)
+				return env.Exactly("DIRECTORY")(cmd, args)
 			case o.Type == "":
-				return usageError(errors.New("no --type"), "name an interface of the package")
+				return env.UsageError(errors.New("no --type"), "name an interface of the package")
 			case len(args) == 1:
 				o.Dir = args[0]
 			}
@@ -52,5 +53,5 @@ See docs/gen.md.`,
 	cmd.Flags().StringVar(&o.Type, "type", "", "name of the Go `interface`")
 	cmd.Flags().StringVar(&o.Out, "out", "", "Go `file` to write, which must be in the package's directory (default INTERFACE_pyro.go, in snake_case)")
 	cmd.Flags().StringVar(&o.Stub, "pyi", "", "write Python type hints to this `file`, such as calculator.pyi")
-	return without(cmd, append(securityFlags, "ns", "timeout", "output")...)
+	return env.Without(cmd, append(env.SecurityFlags, "ns", "timeout", "output")...)
 }

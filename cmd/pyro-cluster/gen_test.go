@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 )
 
 // TestGen makes files from an interface.
@@ -14,7 +16,7 @@ func TestGen(t *testing.T) {
 	writeFile(t, filepath.Join(dir, "go.mod"), "module example.com/lamp\n\ngo 1.26\n")
 	writeFile(t, filepath.Join(dir, "lamp.go"), "package lamp\n\n// Lamp shines.\ntype Lamp interface {\n\tSwitchOn() error\n}\n")
 	r := cli(t, "gen", "--type", "Lamp", "--pyi", filepath.Join(dir, "lamp.pyi"), dir)
-	if r.code != exitOK || r.stdout != "" || r.stderr != "" {
+	if r.code != env.ExitOK || r.stdout != "" || r.stderr != "" {
 		t.Fatalf("got exit %d, %q, %q, want silence", r.code, r.stdout, r.stderr)
 	}
 	for name, want := range map[string]string{

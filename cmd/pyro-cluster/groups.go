@@ -11,6 +11,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -71,7 +72,7 @@ func (r *memberRow) works() string {
 	return "yes"
 }
 
-func newNSMembers(g *globals) *cobra.Command {
+func newNSMembers(e *env.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "members GROUP",
 		Short: "List the members of an object group",
@@ -79,15 +80,15 @@ func newNSMembers(g *globals) *cobra.Command {
 (ns join --style primary).  REASON says why a member is considered dead.
 For servers that use pc.serve or naming.Serve, a second table shows the calls of the last 30 seconds.`,
 		Example: "  pyro-cluster ns members jokegen",
-		Args:    exactly("GROUP"),
+		Args:    env.Exactly("GROUP"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return g.withClient(cmd, func(ctx context.Context, c *naming.Client) error {
+			return e.WithClient(cmd, func(ctx context.Context, c *naming.Client) error {
 				members, err := c.Members(ctx, args[0])
 				if err != nil {
 					return err
 				}
 				if err := checkNodeMembers(ctx, c, members); err != nil {
-					fmt.Fprintln(cmd.ErrOrStderr(), "Members that are nodes could not be checked:", oneLine(err.Error()))
+					fmt.Fprintln(cmd.ErrOrStderr(), "Members that are nodes could not be checked:", env.OneLine(err.Error()))
 				}
 				stats := memberStats(ctx, c, args[0], cmd.ErrOrStderr())
 				rows := make([]memberRow, len(members))
@@ -97,10 +98,10 @@ For servers that use pc.serve or naming.Serve, a second table shows the calls of
 						rows[i].Stats = &stats[j]
 					}
 				}
-				return g.print(cmd.OutOrStdout(), rows, func(w io.Writer) {
-					row(w, "MEMBER", "URI", "ZONE", "WEIGHT", "ALIVE", "ACTIVE", "REASON")
+				return e.Print(cmd.OutOrStdout(), rows, func(w io.Writer) {
+					env.Row(w, "MEMBER", "URI", "ZONE", "WEIGHT", "ALIVE", "ACTIVE", "REASON")
 					for _, r := range rows {
-						row(w, r.Member, r.URI, r.Zone, r.Weight, r.Alive, r.works(), display.ErrorText(r.Reason))
+						env.Row(w, r.Member, r.URI, r.Zone, r.Weight, r.Alive, r.works(), display.ErrorText(r.Reason))
 					}
 					printMemberStats(w, stats)
 				})
@@ -109,7 +110,7 @@ For servers that use pc.serve or naming.Serve, a second table shows the calls of
 	}
 }
 
-func newNSLeave(g *globals) *cobra.Command {
+func newNSLeave(e *env.Env) *cobra.Command {
 	var dead bool
 	cmd := &cobra.Command{
 		Use:   "leave GROUP MEMBER | GROUP --dead",
@@ -123,23 +124,23 @@ Dead members that joined without an id are removed automatically after a while (
 		Example: "  pyro-cluster ns leave bank db1\n  pyro-cluster ns leave bank --dead",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if dead {
-				return exactly("GROUP")(cmd, args)
+				return env.Exactly("GROUP")(cmd, args)
 			}
-			return exactly("GROUP", "MEMBER")(cmd, args)
+			return env.Exactly("GROUP", "MEMBER")(cmd, args)
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if dead {
-				return g.leaveDead(cmd, args[0])
+				return leaveDead(e, cmd, args[0])
 			}
-			return g.leave(cmd, args[0], args[1])
+			return leave(e, cmd, args[0], args[1])
 		},
 	}
 	cmd.Flags().BoolVar(&dead, "dead", false, "remove all dead members")
 	return cmd
 }
 
-func (g *globals) leave(cmd *cobra.Command, group, member string) error {
-	return g.withClient(cmd, func(ctx context.Context, c *naming.Client) error {
+func leave(e *env.Env, cmd *cobra.Command, group, member string) error {
+	return e.WithClient(cmd, func(ctx context.Context, c *naming.Client) error {
 		before := healthOf(ctx, c, group)
 		left, err := c.Leave(ctx, group, member)
 		if err != nil {
@@ -147,18 +148,18 @@ func (g *globals) leave(cmd *cobra.Command, group, member string) error {
 		}
 		if !left {
 			hint := fmt.Sprintf(`see "pyro-cluster ns members %s"`, display.ShellWord(group))
-			return &failure{exitNotFound, fmt.Errorf("group %s has no member %s", group, member), hint}
+			return env.Fail(env.ExitNotFound, fmt.Errorf("group %s has no member %s", group, member), hint)
 		}
 		if after := healthOf(ctx, c, group); before.Primary && !after.Primary && after.Members > 0 {
 			fmt.Fprintf(cmd.ErrOrStderr(), "warning: no member of %s asks for active/standby any more, so all its members get calls\n", group)
 		}
 		value := map[string]string{"group": group, "member": member}
-		return g.print(cmd.OutOrStdout(), value, func(w io.Writer) { fmt.Fprintf(w, "%s left %s\n", member, group) })
+		return e.Print(cmd.OutOrStdout(), value, func(w io.Writer) { fmt.Fprintf(w, "%s left %s\n", member, group) })
 	})
 }
 
-func (g *globals) leaveDead(cmd *cobra.Command, group string) error {
-	return g.withClient(cmd, func(ctx context.Context, c *naming.Client) error {
+func leaveDead(e *env.Env, cmd *cobra.Command, group string) error {
+	return e.WithClient(cmd, func(ctx context.Context, c *naming.Client) error {
 		n, err := c.LeaveDead(ctx, group)
 		if err != nil {
 			return err
@@ -170,7 +171,7 @@ func (g *globals) leaveDead(cmd *cobra.Command, group string) error {
 			Group string `json:"group"`
 			Left  int    `json:"left"`
 		}{group, n}
-		return g.print(cmd.OutOrStdout(), value, func(w io.Writer) { fmt.Fprintf(w, "%s left %s\n", display.Count(n, "dead member"), group) })
+		return e.Print(cmd.OutOrStdout(), value, func(w io.Writer) { fmt.Fprintf(w, "%s left %s\n", display.Count(n, "dead member"), group) })
 	})
 }
 

@@ -9,6 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 )
 
 // guard is a flag without which a command runs unprotected, and shows no sign of it.
@@ -40,7 +42,7 @@ func guardsOf(cmd *cobra.Command) []guard {
 		}
 	}
 	secret := cmd.Flags().Lookup("secret-file")
-	sendsSecret := settable(cmd, "ns") && secret != nil && flagText(secret) != ""
+	sendsSecret := env.Settable(cmd, "ns") && secret != nil && flagText(secret) != ""
 	if sendsSecret {
 		own = append(own, guard{flag: "tls-ca", ifOff: "the secret is sent without TLS"})
 	}
@@ -49,29 +51,29 @@ func guardsOf(cmd *cobra.Command) []guard {
 
 // warnOfDisabledGuards names each guard that is off although the user seems to have set it.  That
 // is no error, since a script may use an empty value to turn a guard off.
-func (e environment) warnOfDisabledGuards(cmd *cobra.Command, log *slog.Logger) {
+func warnOfDisabledGuards(machine env.Machine, cmd *cobra.Command, log *slog.Logger) {
 	for _, g := range guardsOf(cmd) {
 		f := cmd.Flags().Lookup(g.flag)
 		if flagText(f) != "" {
 			continue
 		}
-		if cause := e.whyEmpty(cmd, f); cause != "" {
+		if cause := whyEmpty(machine, cmd, f); cause != "" {
 			log.Warn(g.ifOff + ", because " + cause)
 		}
 	}
 }
 
 // whyEmpty describes the attempt to set a flag that has no value.  It returns "" if there was none.
-func (e environment) whyEmpty(cmd *cobra.Command, f *pflag.Flag) string {
-	if origin(f) != "default" {
-		return fmt.Sprintf("--%s is empty (%s)", f.Name, origin(f))
+func whyEmpty(machine env.Machine, cmd *cobra.Command, f *pflag.Flag) string {
+	if env.Origin(f) != "default" {
+		return fmt.Sprintf("--%s is empty (%s)", f.Name, env.Origin(f))
 	}
-	own := variable(cmd, f.Name)
-	if value, isSet := e.variables[own]; isSet && strings.TrimSpace(value) == "" {
+	own := env.Variable(cmd, f.Name)
+	if value, isSet := machine.Variables[own]; isSet && strings.TrimSpace(value) == "" {
 		return own + " is empty"
 	}
-	for _, name := range slices.Sorted(maps.Keys(e.variables)) {
-		if name != own && e.variables[name] != "" && isMeantFor(cmd, f.Name, name) {
+	for _, name := range slices.Sorted(maps.Keys(machine.Variables)) {
+		if name != own && machine.Variables[name] != "" && isMeantFor(cmd, f.Name, name) {
 			return fmt.Sprintf("this command reads %s, and not %s", own, name)
 		}
 	}
@@ -84,15 +86,15 @@ const maxTypos = 2
 // isMeantFor reports whether a variable that does not set a flag of cmd looks as if it should.
 func isMeantFor(cmd *cobra.Command, flag, name string) bool {
 	words := strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
-	withoutCommand := variablePrefix + words
+	withoutCommand := env.VariablePrefix + words
 	if name == withoutCommand {
 		return true
 	}
-	isOurs := strings.HasPrefix(name, variablePrefix) || strings.HasPrefix(name, "PYRO_CLUSTER_")
+	isOurs := strings.HasPrefix(name, env.VariablePrefix) || strings.HasPrefix(name, "PYRO_CLUSTER_")
 	if !isOurs || slices.Contains(variables(cmd.Root()), name) {
 		return false
 	}
 	lacksSuffix := name+"_FILE" == withoutCommand
-	hasTypo := min(distance(name, variable(cmd, flag)), distance(name, withoutCommand)) <= maxTypos
+	hasTypo := min(distance(name, env.Variable(cmd, flag)), distance(name, withoutCommand)) <= maxTypos
 	return lacksSuffix || hasTypo || strings.Contains(name, "_"+words)
 }

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 )
 
 func TestWarningsOfDisabledGuards(t *testing.T) {
@@ -37,19 +39,19 @@ func TestWarningsOfDisabledGuards(t *testing.T) {
 	}
 	for _, r := range rows {
 		name, value, _ := strings.Cut(r.variable, "=")
-		g := &globals{env: environment{variables: map[string]string{name: value}}}
-		cmd, args, err := g.newRoot().Find(strings.Fields(r.line))
+		e := &env.Env{Machine: env.Machine{Variables: map[string]string{name: value}}}
+		cmd, args, err := newRoot(e).Find(strings.Fields(r.line))
 		if err != nil {
 			t.Fatal(err)
 		}
 		if err := cmd.ParseFlags(args); err != nil {
 			t.Fatal(err)
 		}
-		if err := (settingsLoader{g}).load(cmd); err != nil {
+		if err := (settingsLoader{e}).load(cmd); err != nil {
 			t.Fatal(err)
 		}
 		var log strings.Builder
-		g.env.warnOfDisabledGuards(cmd, slog.New(slog.NewTextHandler(&log, nil)))
+		warnOfDisabledGuards(e.Machine, cmd, slog.New(slog.NewTextHandler(&log, nil)))
 		if got := log.String(); !strings.Contains(got, r.want) || (r.want == "" && got != "") {
 			t.Errorf("%s %s: got %q, want %q", r.variable, r.line, got, r.want)
 		}
@@ -60,7 +62,7 @@ func TestCommandsWarnAtTheStart(t *testing.T) {
 	t.Parallel()
 	config := filepath.Join(t.TempDir(), "node.yaml")
 	writeFile(t, config, "data-dir: "+t.TempDir()+"\nexpect: 1\nsecret-file: ''\nlog-format: json\n")
-	if r := cli(t, "config", "check", config); r.code != exitOK || !strings.Contains(r.stderr, `"msg":"clients need no secret`) {
+	if r := cli(t, "config", "check", config); r.code != env.ExitOK || !strings.Contains(r.stderr, `"msg":"clients need no secret`) {
 		t.Errorf("a node: exit %d, %q", r.code, r.stderr)
 	}
 	if r := cli(t, "gateway", "--gateway-key-file=", "--gateway-timeout=0s"); !strings.Contains(r.stderr, "the gateway needs no key") {

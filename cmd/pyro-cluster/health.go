@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
@@ -21,25 +22,25 @@ const (
 )
 
 // listNodes prints the nodes and their health.  Problems go to standard error, below the table.
-func (g *globals) listNodes(cmd *cobra.Command) error {
-	return g.withClient(cmd, func(ctx context.Context, c *naming.Client) error {
+func listNodes(e *env.Env, cmd *cobra.Command) error {
+	return e.WithClient(cmd, func(ctx context.Context, c *naming.Client) error {
 		rows, noQuorum := nodeHealth(ctx, c)
 		if rows == nil {
 			return noQuorum
 		}
-		err := g.print(cmd.OutOrStdout(), rows, func(w io.Writer) {
-			row(w, "ID", "NAME", "ROLE", "ALIVE", "READY", "LAG", "LEADER", "PYRO", "RAFT", "HTTP", "VERSION")
+		err := e.Print(cmd.OutOrStdout(), rows, func(w io.Writer) {
+			env.Row(w, "ID", "NAME", "ROLE", "ALIVE", "READY", "LAG", "LEADER", "PYRO", "RAFT", "HTTP", "VERSION")
 			for _, r := range rows {
 				lag := any(r.Lag)
 				if !r.Alive {
 					lag = ""
 				}
-				row(w, r.ID, r.Name, r.Role, r.Alive, r.Ready, lag, r.Leader, r.PyroAddress, r.RaftAddress, r.HTTPAddress, r.Version)
+				env.Row(w, r.ID, r.Name, r.Role, r.Alive, r.Ready, lag, r.Leader, r.PyroAddress, r.RaftAddress, r.HTTPAddress, r.Version)
 			}
 		})
-		if g.output != "json" { // the JSON fields already have this information
+		if !e.IsJSON() { // the JSON fields already have this information
 			for _, line := range diagnosis.Troubles(rows) {
-				fmt.Fprintln(cmd.ErrOrStderr(), oneLine(line))
+				fmt.Fprintln(cmd.ErrOrStderr(), env.OneLine(line))
 			}
 		}
 		return errors.Join(err, noQuorum)
@@ -70,7 +71,7 @@ func nodeHealth(ctx context.Context, c *naming.Client) ([]diagnosis.Node, error)
 		case <-ctx.Done():
 		}
 		if ctx.Err() != nil || time.Now().After(giveUp) {
-			return rows, &failure{exitUnreachable, errors.New("no node is ready"), "start nodes until a quorum runs"}
+			return rows, env.Fail(env.ExitUnreachable, errors.New("no node is ready"), "start nodes until a quorum runs")
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testcert"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
@@ -40,14 +41,14 @@ func TestWhoIsWell(t *testing.T) {
 		code           int
 		stdout, stderr string
 	}{
-		{-1, exitOK, fmt.Sprintf(row+row+row, p, p+1, p+2), ``},
-		{2, exitOK, fmt.Sprintf(row+row, p, p+1) + fmt.Sprintf(`\S+ +- +voter +false +false +- +- +localhost:%d .*\n`, p+2), `n-\w+ is unreachable: nobody listens there\n`},
-		{1, exitUnreachable, fmt.Sprintf(`\S+ +- +voter +true +false +0 +- +localhost:%d .*\n(\S+ +- +voter +false +false +- +- +.*\n){2}`, p),
+		{-1, env.ExitOK, fmt.Sprintf(row+row+row, p, p+1, p+2), ``},
+		{2, env.ExitOK, fmt.Sprintf(row+row, p, p+1) + fmt.Sprintf(`\S+ +- +voter +false +false +- +- +localhost:%d .*\n`, p+2), `n-\w+ is unreachable: nobody listens there\n`},
+		{1, env.ExitUnreachable, fmt.Sprintf(`\S+ +- +voter +true +false +0 +- +localhost:%d .*\n(\S+ +- +voter +false +false +- +- +.*\n){2}`, p),
 			`n-\w+ is not ready: no leader is known.*\n(n-\w+ is unreachable: nobody listens there\n){2}pyro-cluster: cluster members: no node is ready: start nodes until a quorum runs\n`},
 	}
 	for _, step := range steps {
 		if step.stop >= 0 {
-			if r := nodes[step.stop].stop(); r.code != exitOK {
+			if r := nodes[step.stop].stop(); r.code != env.ExitOK {
 				t.Fatalf("stop: exit %d, %s", r.code, r.stderr)
 			}
 		}
@@ -63,7 +64,7 @@ func TestWhoIsWell(t *testing.T) {
 	}
 	r := cli(t, append(members, "-o", "json")...)
 	var rows []diagnosis.Node
-	if err := json.Unmarshal([]byte(r.stdout), &rows); err != nil || r.code != exitUnreachable || len(rows) != 3 || len(rows[0].Knows) != 3 || len(rows[1].UnreachedBy) != 1 {
+	if err := json.Unmarshal([]byte(r.stdout), &rows); err != nil || r.code != env.ExitUnreachable || len(rows) != 3 || len(rows[0].Knows) != 3 || len(rows[1].UnreachedBy) != 1 {
 		t.Errorf("as JSON: exit %d, %v, %s", r.code, err, r.stdout)
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -34,10 +35,10 @@ func (c *changeRow) print(w io.Writer) {
 	if c.Member != "" && c.Member != c.URI {
 		subject = c.Member + " " + c.URI
 	}
-	row(w, c.Revision, c.Time.Local().Format("2006-01-02 15:04:05.000"), c.Action, c.Name, subject, c.Actor, c.Reason)
+	env.Row(w, c.Revision, c.Time.Local().Format("2006-01-02 15:04:05.000"), c.Action, c.Name, subject, c.Actor, c.Reason)
 }
 
-func newNSWatch(g *globals) *cobra.Command {
+func newNSWatch(e *env.Env) *cobra.Command {
 	var opts naming.WatchOptions
 	var count int
 	cmd := &cobra.Command{
@@ -56,7 +57,7 @@ watch does not show locks and elections: see "pyro-cluster ns locks" and "pyro-c
 			if len(args) > 0 {
 				opts.Name = args[0]
 			}
-			return g.watch(cmd, opts, count)
+			return watch(e, cmd, opts, count)
 		},
 	}
 	cmd.Flags().StringVar(&opts.Prefix, "prefix", "", "only names that begin with this `text`")
@@ -68,14 +69,14 @@ watch does not show locks and elections: see "pyro-cluster ns locks" and "pyro-c
 
 func atMostOneName(args []string) error {
 	if len(args) > 1 {
-		return usageError(fmt.Errorf("got %d arguments, want at most one NAME", len(args)), "use --prefix for several names")
+		return env.UsageError(fmt.Errorf("got %d arguments, want at most one NAME", len(args)), "use --prefix for several names")
 	}
 	return nil
 }
 
 // watch prints changes until the command is interrupted or count is reached.  It has no timeout.
-func (g *globals) watch(cmd *cobra.Command, opts naming.WatchOptions, count int) error {
-	c, err := g.client()
+func watch(e *env.Env, cmd *cobra.Command, opts naming.WatchOptions, count int) error {
+	c, err := e.Client()
 	if err != nil {
 		return err
 	}
@@ -83,10 +84,10 @@ func (g *globals) watch(cmd *cobra.Command, opts naming.WatchOptions, count int)
 	w := cmd.OutOrStdout()
 	for change, err := range c.Watch(cmd.Context(), opts) {
 		if err != nil {
-			return historyError(err, g.nodes)
+			return historyError(err, e.Nodes)
 		}
 		r := changeRow(change)
-		if g.output == "json" {
+		if e.IsJSON() {
 			line, err := json.Marshal(r)
 			if err != nil {
 				return err
@@ -108,12 +109,12 @@ func (g *globals) watch(cmd *cobra.Command, opts naming.WatchOptions, count int)
 // historyError adds a hint when the history no longer reaches back far enough.
 func historyError(err error, nodes []string) error {
 	if errors.Is(err, naming.ErrForgotten) {
-		return &failure{exitNotFound, err, "the name server remembers the latest 50,000 changes, for 30 days at most"}
+		return env.Fail(env.ExitNotFound, err, "the name server remembers the latest 50,000 changes, for 30 days at most")
 	}
-	return namingError(err, nodes)
+	return env.NamingError(err, nodes)
 }
 
-func newNSHistory(g *globals) *cobra.Command {
+func newNSHistory(e *env.Env) *cobra.Command {
 	var opts naming.WatchOptions
 	cmd := &cobra.Command{
 		Use:   "history [NAME]",
@@ -128,17 +129,17 @@ or by the cluster itself.`,
 			if len(args) > 0 {
 				opts.Name = args[0]
 			}
-			return g.withClient(cmd, func(ctx context.Context, c *naming.Client) error {
+			return e.WithClient(cmd, func(ctx context.Context, c *naming.Client) error {
 				changes, err := c.History(ctx, opts)
 				if err != nil {
-					return historyError(err, g.nodes)
+					return historyError(err, e.Nodes)
 				}
 				rows := make([]changeRow, len(changes))
 				for i := range changes {
 					rows[i] = changeRow(changes[i])
 				}
-				return g.print(cmd.OutOrStdout(), rows, func(w io.Writer) {
-					row(w, "REVISION", "TIME", "ACTION", "NAME", "ADDRESS", "BY", "REASON")
+				return e.Print(cmd.OutOrStdout(), rows, func(w io.Writer) {
+					env.Row(w, "REVISION", "TIME", "ACTION", "NAME", "ADDRESS", "BY", "REASON")
 					for i := range rows {
 						rows[i].print(w)
 					}
@@ -153,10 +154,10 @@ or by the cluster itself.`,
 }
 
 // listAt prints the names of an earlier revision.
-func (g *globals) listAt(cmd *cobra.Command, revision uint64, prefix string) error {
-	return g.withClient(cmd, func(_ context.Context, c *naming.Client) error {
+func listAt(e *env.Env, cmd *cobra.Command, revision uint64, prefix string) error {
+	return e.WithClient(cmd, func(_ context.Context, c *naming.Client) error {
 		entries := c.EntriesAt(cmd.Context(), revision, prefix) // each page has a --timeout of its own
-		return historyError(printEntries(g, cmd.OutOrStdout(), entries, rowOf, "NAME", "URI", "TAGS"), g.nodes)
+		return historyError(printEntries(e, cmd.OutOrStdout(), entries, rowOf, "NAME", "URI", "TAGS"), e.Nodes)
 	})
 }
 
@@ -167,7 +168,7 @@ type difference struct {
 	New  *nameRow `json:"new"`
 }
 
-func newNSDiff(g *globals) *cobra.Command {
+func newNSDiff(e *env.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "diff REVISION [REVISION]",
 		Short: "Print how names differ between two revisions",
@@ -177,7 +178,7 @@ The second revision defaults to the current one.`,
   pyro-cluster ns diff 1042 1100 -o json`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 || len(args) > 2 {
-				return usageError(fmt.Errorf("got %d arguments, want one or two REVISIONs", len(args)), `"pyro-cluster ns history" lists them`)
+				return env.UsageError(fmt.Errorf("got %d arguments, want one or two REVISIONs", len(args)), `"pyro-cluster ns history" lists them`)
 			}
 			return nil
 		},
@@ -186,15 +187,15 @@ The second revision defaults to the current one.`,
 			for i, arg := range args {
 				var err error
 				if revisions[i], err = strconv.ParseUint(arg, 10, 64); err != nil {
-					return usageError(fmt.Errorf("revision %q is no number", arg), `"pyro-cluster ns history" lists them`)
+					return env.UsageError(fmt.Errorf("revision %q is no number", arg), `"pyro-cluster ns history" lists them`)
 				}
 			}
-			return g.withClient(cmd, func(ctx context.Context, c *naming.Client) error { return g.diff(ctx, cmd, c, revisions) })
+			return e.WithClient(cmd, func(ctx context.Context, c *naming.Client) error { return diff(ctx, e, cmd, c, revisions) })
 		},
 	}
 }
 
-func (g *globals) diff(ctx context.Context, cmd *cobra.Command, c *naming.Client, revisions []uint64) error {
+func diff(ctx context.Context, e *env.Env, cmd *cobra.Command, c *naming.Client, revisions []uint64) error {
 	if len(revisions) == 1 {
 		now, err := c.Revision(ctx)
 		if err != nil {
@@ -206,26 +207,26 @@ func (g *globals) diff(ctx context.Context, cmd *cobra.Command, c *naming.Client
 	for i, revision := range revisions {
 		list, err := c.ListAt(ctx, revision, "")
 		if err != nil {
-			return historyError(err, g.nodes)
+			return historyError(err, e.Nodes)
 		}
 		names[i] = maps.Collect(list)
 	}
 	changed, err := changedNames(ctx, c, slices.Min(revisions), slices.Max(revisions))
 	if err != nil {
-		return historyError(err, g.nodes)
+		return historyError(err, e.Nodes)
 	}
 	// Each list shows a random member of a group, so two URIs may differ although the group is the same.
 	differences := slices.DeleteFunc(compare(names[0], names[1]), func(d difference) bool {
 		return d.Old != nil && d.New != nil && !changed[d.Name]
 	})
-	return g.print(cmd.OutOrStdout(), differences, func(w io.Writer) {
+	return e.Print(cmd.OutOrStdout(), differences, func(w io.Writer) {
 		for _, d := range differences {
 			for _, side := range []struct {
 				sign string
 				row  *nameRow
 			}{{"-", d.Old}, {"+", d.New}} {
 				if side.row != nil {
-					row(w, side.sign, d.Name, side.row.URI, tagList(side.row.Tags))
+					env.Row(w, side.sign, d.Name, side.row.URI, tagList(side.row.Tags))
 				}
 			}
 		}

@@ -6,6 +6,8 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 )
 
 // savedAsUTF16 encodes ASCII text as Windows PowerShell does.
@@ -21,9 +23,9 @@ func savedFile(t *testing.T, name, text string) string {
 }
 
 // shownValue returns the value that "config show" prints for a flag.
-func shownValue(t *testing.T, env environment, flag string, args ...string) string {
+func shownValue(t *testing.T, machine env.Machine, flag string, args ...string) string {
 	t.Helper()
-	r := cliIn(t, env, "", append([]string{"config", "show"}, append(args, "-o", "json")...)...)
+	r := cliIn(t, machine, "", append([]string{"config", "show"}, append(args, "-o", "json")...)...)
 	var all []setting
 	if err := json.Unmarshal([]byte(r.stdout), &all); err != nil {
 		return r.stderr
@@ -50,12 +52,12 @@ func TestSpellingsInFlagsVariablesAndFiles(t *testing.T) {
 		{"log-level", "WARN", "warn"},
 		{"join", "a:1, b:2", "a:1,b:2"},
 	} {
-		name := variablePrefix + strings.ToUpper(strings.ReplaceAll(c.flag, "-", "_"))
+		name := env.VariablePrefix + strings.ToUpper(strings.ReplaceAll(c.flag, "-", "_"))
 		for source, got := range map[string]string{
-			"flag":     shownValue(t, environment{}, c.flag, "server", "--"+c.flag+"="+c.text),
-			"variable": shownValue(t, environment{variables: map[string]string{name: c.text + "\r"}}, c.flag, "server"),
-			"file":     shownValue(t, environment{}, c.flag, "server", "--config", savedFile(t, "node.yaml", savedAsUTF16(c.flag+": "+c.text+"\n"))),
-			"quoted":   shownValue(t, environment{}, c.flag, "server", "--config", savedFile(t, "node.yaml", c.flag+": '"+c.text+"'\n---\n")),
+			"flag":     shownValue(t, env.Machine{}, c.flag, "server", "--"+c.flag+"="+c.text),
+			"variable": shownValue(t, env.Machine{Variables: map[string]string{name: c.text + "\r"}}, c.flag, "server"),
+			"file":     shownValue(t, env.Machine{}, c.flag, "server", "--config", savedFile(t, "node.yaml", savedAsUTF16(c.flag+": "+c.text+"\n"))),
+			"quoted":   shownValue(t, env.Machine{}, c.flag, "server", "--config", savedFile(t, "node.yaml", c.flag+": '"+c.text+"'\n---\n")),
 		} {
 			refused := strings.HasPrefix(c.want, "want") && strings.Contains(got, c.want) && (strings.Contains(got, c.flag) || strings.Contains(got, name))
 			if got != c.want && !refused {
@@ -63,7 +65,7 @@ func TestSpellingsInFlagsVariablesAndFiles(t *testing.T) {
 			}
 		}
 	}
-	if got := shownValue(t, environment{}, "max-memory", "agent", "host", "--max-memory", "1Gi"); got != "1024" {
+	if got := shownValue(t, env.Machine{}, "max-memory", "agent", "host", "--max-memory", "1Gi"); got != "1024" {
 		t.Errorf("a size for a flag in MiB: got %q", got)
 	}
 }
@@ -71,13 +73,13 @@ func TestSpellingsInFlagsVariablesAndFiles(t *testing.T) {
 func TestListInFileGivesRepeatedFlag(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string][]string{"route: [a., b.]": {"a.", "b."}, "route: a.": {"a."}, "route: []": {}, "route: ''": {""}} {
-		g := &globals{}
-		server, _, err := g.newRoot().Find([]string{"server"})
+		e := &env.Env{}
+		server, _, err := newRoot(e).Find([]string{"server"})
 		if err == nil {
 			err = server.ParseFlags([]string{"--config", savedFile(t, "node.yaml", text)})
 		}
 		if err == nil {
-			err = settingsLoader{g}.loadFile(server)
+			err = settingsLoader{e}.loadFile(server)
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -99,7 +101,7 @@ func TestContextsAsPeopleWriteThem(t *testing.T) {
 		"current: prod\ncontexts:\n  prod: {ns: 'a:1'}\n---\ncurrent: dev":         "more than one document",
 		"version: 2\ncontexts: [prod]\nclusters: {}":                               "newer version",
 	} {
-		got := shownValue(t, environment{configDir: filepath.Dir(savedFile(t, "contexts.yaml", text))}, "ns", "ns", "list")
+		got := shownValue(t, env.Machine{ConfigDir: filepath.Dir(savedFile(t, "contexts.yaml", text))}, "ns", "ns", "list")
 		if !strings.Contains(got, want) {
 			t.Errorf("%q: got %q, want %q", text, got, want)
 		}
@@ -114,11 +116,11 @@ func TestRulesThatMatchNothing(t *testing.T) {
 		code int
 		want string // on standard error
 	}{
-		{allow + "  - who: joe\n    may not: call:bank.close, call:bank.open\n", exitUsage, `line 5: may not: "call:bank.close, call:bank.open" is one permission: write a list, ["call:bank.close", "call:bank.open"]`},
-		{allow + "  - who: joe, ann\n    may not: call\n", exitUsage, `["joe", "ann"]`},
+		{allow + "  - who: joe\n    may not: call:bank.close, call:bank.open\n", env.ExitUsage, `line 5: may not: "call:bank.close, call:bank.open" is one permission: write a list, ["call:bank.close", "call:bank.open"]`},
+		{allow + "  - who: joe, ann\n    may not: call\n", env.ExitUsage, `["joe", "ann"]`},
 		{allow + "  - who: Joe Smith\n    may: lookup\n", 0, "warning: line 4"},
 		{savedAsUTF16(allow), 0, ""},
-		{allow + "# J\xfcrgen\n", exitUsage, "line 4: not UTF-8"},
+		{allow + "# J\xfcrgen\n", env.ExitUsage, "line 4: not UTF-8"},
 	} {
 		r := cliInput(t, c.text, "acl", "test", "-", "--as", "joe", "--do", "call:bank.close")
 		if r.code != c.code || !strings.Contains(r.stderr, c.want) {
@@ -169,7 +171,7 @@ func TestJSONArgumentWithSurroundingSpace(t *testing.T) {
 		" word ":      " word ",
 		"\"b\xfcro\"": "\"b\xfcro\"", // not U+FFFD
 	} {
-		if got := jsonValue(text); !reflect.DeepEqual(got, want) {
+		if got := env.JSONValue(text); !reflect.DeepEqual(got, want) {
 			t.Errorf("%q: got %#v, want %#v", text, got, want)
 		}
 	}

@@ -7,10 +7,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/authn"
 )
 
-func newKeeper(g *globals) *cobra.Command {
+func newKeeper(e *env.Env) *cobra.Command {
 	var host string
 	var port int
 	cmd := &cobra.Command{
@@ -21,11 +22,11 @@ these servers crashes or hangs, its clients ask the keeper which of their calls 
 that use the same DIR answer these requests too, so you only need a keeper for a server that is alone on its machine.
 Put the keeper's address in AnswerOptions.Keeper.`,
 		Example: `  pyro-cluster keeper /dev/shm/bank --host 10.0.0.5 --port 7070`,
-		Args:    exactly("DIR"),
+		Args:    env.Exactly("DIR"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			defer asService(cmd)()
+			defer env.AsService(cmd)()
 			opts := core.DaemonOptions{Answers: core.AnswerOptions{Dir: args[0]}, Advertise: "localhost"}
-			if err := g.secure.protect("", &opts); err != nil {
+			if err := e.Security.Protect("", &opts); err != nil {
 				return err
 			}
 			if opts.ValidateHandshake != nil {
@@ -34,7 +35,7 @@ Put the keeper's address in AnswerOptions.Keeper.`,
 			}
 			d, err := core.Listen(join(host, port), opts)
 			if err != nil {
-				return bindError(err, "--port")
+				return env.BindError(err, "--port")
 			}
 			fmt.Fprintln(cmd.OutOrStdout(), "serving", d.Addr())
 			if err := d.Serve(cmd.Context()); cmd.Context().Err() == nil {
@@ -45,5 +46,5 @@ Put the keeper's address in AnswerOptions.Keeper.`,
 	}
 	cmd.Flags().StringVar(&host, "host", "localhost", "`host` to bind")
 	cmd.Flags().IntVar(&port, "port", 7070, "TCP port; 0 picks a free port")
-	return without(cmd, "ns", "output", "timeout")
+	return env.Without(cmd, "ns", "output", "timeout")
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -19,24 +20,24 @@ type leaseRow struct {
 	Seconds float64 `json:"seconds_left"`
 }
 
-func newNSLease(g *globals) *cobra.Command {
+func newNSLease(e *env.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:     "lease LEASE",
 		Short:   "Print the remaining TTL of a lease",
 		Long:    `lease prints the time until a lease expires, according to the leader.  "pyro-cluster ns locks" shows the lease of each lock.`,
 		Example: "  pyro-cluster ns lease 7GQ4ZJ2MXK5WBN3RTD6YHCVAEF",
-		Args:    exactly("LEASE"),
+		Args:    env.Exactly("LEASE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return g.withClient(cmd, func(ctx context.Context, c *naming.Client) error {
+			return e.WithClient(cmd, func(ctx context.Context, c *naming.Client) error {
 				left, err := c.TimeLeft(ctx, args[0])
 				if errors.Is(err, naming.ErrLeaseEnded) {
-					return &failure{exitNotFound, fmt.Errorf("the lease %s has ended, or never was", args[0]), `see "pyro-cluster ns locks"`}
+					return env.Fail(env.ExitNotFound, fmt.Errorf("the lease %s has ended, or never was", args[0]), `see "pyro-cluster ns locks"`)
 				}
 				if err != nil {
 					return err
 				}
 				left = left.Round(time.Millisecond)
-				return g.print(cmd.OutOrStdout(), leaseRow{args[0], left.Seconds()}, func(w io.Writer) { fmt.Fprintln(w, left) })
+				return e.Print(cmd.OutOrStdout(), leaseRow{args[0], left.Seconds()}, func(w io.Writer) { fmt.Fprintln(w, left) })
 			})
 		},
 	}
@@ -48,10 +49,10 @@ func addLeaseFlag(cmd *cobra.Command, ttl *time.Duration) {
 
 // withLease calls register within --timeout, and then registered.  With a ttl it keeps the lease alive
 // until the command is stopped, and calls register again after the lease was lost.
-func (g *globals) withLease(cmd *cobra.Command, ttl time.Duration,
+func withLease(e *env.Env, cmd *cobra.Command, ttl time.Duration,
 	register func(context.Context, *naming.Client, *naming.Lease) error, registered func() error) error {
 	if !cmd.Flags().Changed("lease") {
-		err := g.withClient(cmd, func(ctx context.Context, c *naming.Client) error { return register(ctx, c, nil) })
+		err := e.WithClient(cmd, func(ctx context.Context, c *naming.Client) error { return register(ctx, c, nil) })
 		if err != nil {
 			return err
 		}
@@ -60,8 +61,8 @@ func (g *globals) withLease(cmd *cobra.Command, ttl time.Duration,
 	if err := checkTTL("lease", ttl); err != nil {
 		return err
 	}
-	g.log = warnings(cmd)
-	return g.withClient(cmd, func(ctx context.Context, c *naming.Client) error {
+	e.Log = warnings(cmd)
+	return e.WithClient(cmd, func(ctx context.Context, c *naming.Client) error {
 		end, err := c.Keep(ctx, ttl, func(ctx context.Context, l *naming.Lease) error { return register(ctx, c, l) })
 		if err != nil {
 			return err
@@ -77,7 +78,7 @@ func (g *globals) withLease(cmd *cobra.Command, ttl time.Duration,
 // checkTTL refuses a TTL that no lease can have.
 func checkTTL(flag string, ttl time.Duration) error {
 	if ttl < naming.MinTTL {
-		return usageError(fmt.Errorf("--%s is %v", flag, ttl), fmt.Sprintf("give a time of at least %v", naming.MinTTL))
+		return env.UsageError(fmt.Errorf("--%s is %v", flag, ttl), fmt.Sprintf("give a time of at least %v", naming.MinTTL))
 	}
 	return nil
 }

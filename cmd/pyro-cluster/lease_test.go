@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 )
 
 // startAlone starts a cluster of one node, which ends with the test, and returns its address.
@@ -28,7 +30,7 @@ func TestRegisterWithLease(t *testing.T) {
 		t.Errorf("while the commands run: got names\n%s", got)
 	}
 	for _, c := range []*command{register, join} {
-		if r := c.stop(); r.code != exitOK || r.stderr != "" {
+		if r := c.stop(); r.code != env.ExitOK || r.stderr != "" {
 			t.Errorf("%v: got %+v, want exit 0", c.args, r)
 		}
 	}
@@ -51,7 +53,7 @@ func TestLeaseTimeLeft(t *testing.T) {
 		t.Errorf("as JSON: got %s, %v, want up to 3600 seconds", text, err)
 	}
 	must(t, "call", "PYRONAME:Pyro.NameServer", "revoke", "mine", "--ns", ns)
-	if r := cli(t, "ns", "lease", "mine", "--ns", ns); r.code != exitNotFound || !strings.Contains(r.stderr, "mine has ended") {
+	if r := cli(t, "ns", "lease", "mine", "--ns", ns); r.code != env.ExitNotFound || !strings.Contains(r.stderr, "mine has ended") {
 		t.Errorf("revoked: got %+v, want exit 4, and that it has ended", r)
 	}
 }

@@ -15,19 +15,20 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/report"
 	"github.com/pyro-cluster/pyro-cluster/loadtest"
 )
 
-func newLoadtest(g *globals) *cobra.Command {
-	return newGroup("loadtest", "Run load tests with fault injection",
+func newLoadtest(e *env.Env) *cobra.Command {
+	return env.NewGroup("loadtest", "Run load tests with fault injection",
 		`loadtest generates load and injects faults on a schedule. The load comes from your Python script, or is sent directly to an object, a group or
 a durable topic. The report shows throughput, latency, errors and recovery time, and whether any call returned a wrong result, ran twice or was
 lost. "loadtest capacity" finds the highest rate that meets a service level objective (SLO).
 
 With --spawn, loadtest starts its own cluster and object servers, so you do not need a deployment.
 See docs/loadtest.md.`,
-		newLoadtestRun(g), newLoadtestCapacity(g), newLoadtestServe(g), newLoadtestCompare(g), newLoadtestMerge(), newLoadtestRawTCP(), newLoadtestCounter(g))
+		newLoadtestRun(e), newLoadtestCapacity(e), newLoadtestServe(e), newLoadtestCompare(e), newLoadtestMerge(e), newLoadtestRawTCP(e), newLoadtestCounter(e))
 }
 
 // runFlags are the flags of a run.
@@ -39,7 +40,7 @@ type runFlags struct {
 	json, csv, html, junit string
 }
 
-func newLoadtestRun(g *globals) *cobra.Command {
+func newLoadtestRun(e *env.Env) *cobra.Command {
 	f := &runFlags{Settings: loadtest.Defaults()}
 	cmd := &cobra.Command{
 		Use:   "run [SCRIPT.py] [TARGET]",
@@ -148,7 +149,7 @@ Flags override the file. Report files, and the flags specific to "loadtest capac
       --fault-exec 'ssh {host} systemctl kill -s {signal} bank' \
       --fault-exec 'start=ssh {host} systemctl start bank'`,
 		Args: optionalTarget,
-		RunE: func(cmd *cobra.Command, args []string) error { return f.run(g, cmd, args) },
+		RunE: func(cmd *cobra.Command, args []string) error { return f.run(e, cmd, args) },
 	}
 	f.add(cmd.Flags())
 	return cmd
@@ -156,7 +157,7 @@ Flags override the file. Report files, and the flags specific to "loadtest capac
 
 func optionalTarget(cmd *cobra.Command, args []string) error {
 	if _, targets := splitScript(args); len(targets) > 1 {
-		return usageError(fmt.Errorf("got %s, want at most SCRIPT.py and TARGET", display.Count(len(args), "argument")), seeHelp(cmd))
+		return env.UsageError(fmt.Errorf("got %s, want at most SCRIPT.py and TARGET", display.Count(len(args), "argument")), env.SeeHelp(cmd))
 	}
 	return nil
 }
@@ -204,10 +205,10 @@ func (f *runFlags) addShared(flags *pflag.FlagSet) {
 	flags.DurationVar(&f.Interval, "interval", 0, "length of the intervals in the report (default: chosen to give about 240 intervals)")
 	flags.Uint64Var(&f.Seed, "seed", 0, "random seed for fault targets, the workload mix and {{random:N}} (default: random)")
 	flags.BoolVar(&f.ViaRouter, "via-router", false, "call through the nodes' router, as stock clients do")
-	flags.Var(&enum{&f.Pick, failover.PickerNames()}, "pick", "load-balancing policy: two-choices (the default) prefers less busy members, in-order picks the first healthy member, and stay keeps to one member until it fails")
+	flags.Var(env.Choice(&f.Pick, failover.PickerNames()...), "pick", "load-balancing policy: two-choices (the default) prefers less busy members, in-order picks the first healthy member, and stay keeps to one member until it fails")
 	flags.BoolVar(&f.NoHedging, "no-hedging", false, "do not hedge slow calls of read-only methods")
-	flags.Var(&enum{&f.Contract, loadtest.Contracts()}, "contract", "contract of the methods, which decides whether a call with an unknown outcome is retried")
-	flags.Var(&enum{&f.Serializer, []string{"serpent", "marshal", "json", "msgpack"}}, "serializer", "wire format (default: msgpack, or serpent with servers that lack it)")
+	flags.Var(env.Choice(&f.Contract, loadtest.Contracts()...), "contract", "contract of the methods, which decides whether a call with an unknown outcome is retried")
+	flags.Var(env.Choice(&f.Serializer, "serpent", "marshal", "json", "msgpack"), "serializer", "wire format (default: msgpack, or serpent with servers that lack it)")
 	flags.StringArrayVar(&f.Fault, "fault", nil, "`fault` to inject, such as kill:replica@5s+2s; may be repeated")
 	flags.StringArrayVar(&f.Spike, "spike", nil, "`RATE@WHEN+DURATION`: raise the rate for a while, such as 2000@10s+5s; may be repeated")
 	flags.StringArrayVar(&f.FaultExec, "fault-exec", nil, "`[ACTION=]COMMAND` that injects faults into external processes, such as 'ssh {host} systemctl kill -s {signal} pyro'; may be repeated")
@@ -223,14 +224,14 @@ func (f *runFlags) addShared(flags *pflag.FlagSet) {
 	recordSingleFlags(flags)
 }
 
-func (f *runFlags) run(g *globals, cmd *cobra.Command, args []string) error {
-	cfg, err := f.config(g, cmd, args)
+func (f *runFlags) run(e *env.Env, cmd *cobra.Command, args []string) error {
+	cfg, err := f.config(e, cmd, args)
 	outputs, outputErr := f.outputs()
 	if err := refusal(err, outputErr); err != nil {
 		return err
 	}
 	if f.dryRun {
-		return g.dryRun(cmd, cfg)
+		return dryRun(e, cmd, cfg)
 	}
 	ctx, abandon, release := untilAbandoned(cmd.Context())
 	defer release()
@@ -244,20 +245,20 @@ func (f *runFlags) run(g *globals, cmd *cobra.Command, args []string) error {
 		return err
 	}
 	release()
-	if err := g.printReport(cmd.OutOrStdout(), rep); err != nil {
+	if err := printReport(e, cmd.OutOrStdout(), rep); err != nil {
 		return err
 	}
 	return missed(rep)
 }
 
 // refusal combines all errors that prevent a run, so that the user sees them at once.  Joined errors
-// are listed separately.  Any error that is not a [failure] counts as a usage error.
+// are listed separately.  Any error that is not a [env.Failure] counts as a usage error.
 func refusal(errs ...error) error {
-	var all []*failure
+	var all []*env.Failure
 	for _, err := range apart(errs) {
-		f, ok := errors.AsType[*failure](err)
+		f, ok := errors.AsType[*env.Failure](err)
 		if !ok {
-			f = &failure{exitUsage, err, ""}
+			f = &env.Failure{Code: env.ExitUsage, Err: err}
 		}
 		all = append(all, f)
 	}
@@ -267,16 +268,15 @@ func refusal(errs ...error) error {
 	case 1:
 		return all[0]
 	}
-	sum, texts := &failure{code: exitFailed}, make([]string, len(all))
+	highest, texts := env.ExitFailed, make([]string, len(all))
 	for i, f := range all {
 		texts[i] = fmt.Sprintf("(%d) %v", i+1, f)
-		if f.hint != "" {
-			texts[i] += ": " + f.hint
+		if f.Hint != "" {
+			texts[i] += ": " + f.Hint
 		}
-		sum.code = max(sum.code, f.code)
+		highest = max(highest, f.Code)
 	}
-	sum.err = fmt.Errorf("%d things are wrong: %s", len(all), strings.Join(texts, "; "))
-	return sum
+	return env.Fail(highest, fmt.Errorf("%d things are wrong: %s", len(all), strings.Join(texts, "; ")), "")
 }
 
 // apart flattens errors, including those of [errors.Join].
@@ -296,13 +296,13 @@ func apart(errs []error) []error {
 }
 
 // dryRun prints what the faults of a run would do.
-func (g *globals) dryRun(cmd *cobra.Command, cfg *loadtest.Config) error {
+func dryRun(e *env.Env, cmd *cobra.Command, cfg *loadtest.Config) error {
 	steps, err := loadtest.DryRun(cmd.Context(), cfg)
 	if err != nil {
 		return loadtestError(err, cfg)
 	}
-	return g.print(cmd.OutOrStdout(), steps, func(w io.Writer) {
-		row(w, "FAULT", "AT", "ON", "COMMAND")
+	return e.Print(cmd.OutOrStdout(), steps, func(w io.Writer) {
+		env.Row(w, "FAULT", "AT", "ON", "COMMAND")
 		for _, s := range steps {
 			on, command := s.Target, s.Command
 			if s.OneOf > 1 {
@@ -311,15 +311,15 @@ func (g *globals) dryRun(cmd *cobra.Command, cfg *loadtest.Config) error {
 			if command == "" {
 				command = "(connections of this generator)"
 			}
-			row(w, s.Fault, s.At, on, command)
+			env.Row(w, s.Fault, s.At, on, command)
 		}
 	})
 }
 
 // config merges the scenario and the flags, and checks the result.
-func (f *runFlags) config(g *globals, cmd *cobra.Command, args []string) (*loadtest.Config, error) {
+func (f *runFlags) config(e *env.Env, cmd *cobra.Command, args []string) (*loadtest.Config, error) {
 	warnOfRepeatedFlags(cmd.ErrOrStderr(), cmd.Flags())
-	f.NS, f.Timeout = g.nodes, g.timeout
+	f.NS, f.Timeout = e.Nodes, e.Timeout
 	s := f.Settings
 	if f.scenario != "" {
 		s = loadtest.Defaults()
@@ -343,20 +343,20 @@ func (f *runFlags) config(g *globals, cmd *cobra.Command, args []string) (*loadt
 		s.Seed = loadtest.NewSeed()
 	}
 	parse := callFlags{allText: f.allText}
-	secure := &g.secure
-	if s.Spawn != "" || g.secureFor(s.AskedNodes()) != secure {
-		secure = secure.withoutContext(cmd.Flags())
+	secure := &e.Security
+	if s.Spawn != "" || e.SecurityFor(s.AskedNodes()) != secure {
+		secure = secure.WithoutContext(cmd.Flags())
 	}
 	var insecure error
-	s.Nodes, insecure = secure.client()
-	s.Objects = withoutSecret(s.Nodes)
+	s.Nodes, insecure = secure.ProxyOptions()
+	s.Objects = env.WithoutSecret(s.Nodes)
 	s.PythonEnv = pythonEnv(secure)
 	cfg, err := s.Config(parse.value)
 	if err := errors.Join(f.checkDryRun(s), insecure, err); err != nil {
 		return nil, err
 	}
 	if cfg.Program, err = os.Executable(); err != nil {
-		return nil, &failure{exitFailed, err, ""}
+		return nil, env.Fail(env.ExitFailed, err, "")
 	}
 	cfg.Command = append([]string{"pyro-cluster"}, os.Args[1:]...)
 	cfg.Version = programVersion()
@@ -367,10 +367,10 @@ func (f *runFlags) config(g *globals, cmd *cobra.Command, args []string) (*loadt
 // pythonEnv returns the variables that give a Python client the same TLS files.  Empty values are
 // set too, to mask inherited variables that a flag has overridden.  The secret file is left empty,
 // because it may be a pipe that was already read: the client gets the secret itself.
-func pythonEnv(s *security) []string {
+func pythonEnv(s *env.Security) []string {
 	return []string{
-		"PCLUSTER_TLS_CA=" + s.ca, "PCLUSTER_TLS_CERT=" + s.cert, "PCLUSTER_TLS_KEY=" + s.key,
-		fmt.Sprint("PCLUSTER_TLS_COMMON_NAME=", s.commonName), "PCLUSTER_SECRET_FILE=",
+		"PCLUSTER_TLS_CA=" + s.CA, "PCLUSTER_TLS_CERT=" + s.Cert, "PCLUSTER_TLS_KEY=" + s.Key,
+		fmt.Sprint("PCLUSTER_TLS_COMMON_NAME=", s.CommonName), "PCLUSTER_SECRET_FILE=",
 	}
 }
 
@@ -401,8 +401,8 @@ type loadtestResult interface {
 }
 
 // printReport writes the report for people, or as JSON.
-func (g *globals) printReport(w io.Writer, rep loadtestResult) error {
-	if g.output == "json" {
+func printReport(e *env.Env, w io.Writer, rep loadtestResult) error {
+	if e.IsJSON() {
 		return rep.Write(w)
 	}
 	return rep.WriteText(w)
@@ -423,28 +423,28 @@ func missed(rep *report.Report) error {
 	if len(texts) > 0 {
 		problems = append([]string{"the SLO is missed: " + strings.Join(texts, ", ")}, problems...)
 	}
-	return &failure{exitFailed, errors.New(strings.Join(problems, "; ")), ""}
+	return env.Fail(env.ExitFailed, errors.New(strings.Join(problems, "; ")), "")
 }
 
 // loadtestError classifies the error of a run that could not start, or was aborted.
 func loadtestError(err error, cfg *loadtest.Config) error {
 	if call, ok := errors.AsType[*failover.CallError](err); ok {
-		code, hint := classifyUnreachable(rootCause(call), "--secret-file", hintServers)
-		return &failure{code, fmt.Errorf("%s: %w", call.Method, unreachable(call.Group, call)), hint}
+		code, hint := env.ClassifyUnreachable(env.RootCause(call), "--secret-file", env.HintServers)
+		return env.Fail(code, fmt.Errorf("%s: %w", call.Method, env.Unreachable(call.Group, call)), hint)
 	}
-	if isUnanswered(err) {
-		code, hint := classifyUnreachable(err, "--secret-file", hintServers)
-		return &failure{code, err, hint}
+	if env.IsUnanswered(err) {
+		code, hint := env.ClassifyUnreachable(err, "--secret-file", env.HintServers)
+		return env.Fail(code, err, hint)
 	}
 	if e, ok := errors.AsType[*python.Exception](err); ok && e.Is(python.NamingError) {
-		return namingError(err, cfg.NS)
+		return env.NamingError(err, cfg.NS)
 	}
 	return err
 }
 
-func newLoadtestRawTCP() *cobra.Command {
+func newLoadtestRawTCP(*env.Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "rawtcp", Short: "Serve the raw TCP baseline; loadtest run starts it", Hidden: true, Args: exactly(),
+		Use: "rawtcp", Short: "Serve the raw TCP baseline; loadtest run starts it", Hidden: true, Args: env.Exactly(),
 		Example: "  pyro-cluster loadtest rawtcp",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -472,17 +472,17 @@ func readReport(path string) (*report.Report, error) {
 	const hint = `name a file that "loadtest run --json" wrote`
 	f, err := os.Open(path)
 	if err != nil {
-		return nil, &failure{exitFailed, err, hint}
+		return nil, env.Fail(env.ExitFailed, err, hint)
 	}
 	defer f.Close()
 	rep, err := report.Read(f)
 	if err != nil {
-		return nil, &failure{exitDamaged, fmt.Errorf("%s: %w", path, err), hint}
+		return nil, env.Fail(env.ExitDamaged, fmt.Errorf("%s: %w", path, err), hint)
 	}
 	return rep, nil
 }
 
-func newLoadtestMerge() *cobra.Command {
+func newLoadtestMerge(*env.Env) *cobra.Command {
 	f := &runFlags{}
 	cmd := &cobra.Command{
 		Use:   "merge A.json B.json...",
@@ -493,7 +493,7 @@ if the other generators have none. The reports are aligned using the clocks of t
 		Example: `  pyro-cluster loadtest merge generator1.json generator2.json --json both.json --html both.html`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) < 2 {
-				return usageError(fmt.Errorf("got %s, want two reports or more", display.Count(len(args), "argument")), seeHelp(cmd))
+				return env.UsageError(fmt.Errorf("got %s, want two reports or more", display.Count(len(args), "argument")), env.SeeHelp(cmd))
 			}
 			return nil
 		},
@@ -505,7 +505,7 @@ if the other generators have none. The reports are aligned using the clocks of t
 			}
 			rep, err := report.Merge(reports...)
 			if err != nil {
-				return usageError(err, "merge runs of the same load at the same time")
+				return env.UsageError(err, "merge runs of the same load at the same time")
 			}
 			if err := errors.Join(outputs.save(rep), rep.WriteText(cmd.OutOrStdout())); err != nil {
 				return err
@@ -518,5 +518,5 @@ if the other generators have none. The reports are aligned using the clocks of t
 	flags.StringVar(&f.csv, "csv", "", "write the merged results of each interval to this CSV `file`")
 	flags.StringVar(&f.html, "html", "", "write an HTML report with plots to this `file`")
 	flags.StringVar(&f.junit, "junit", "", "write the verdicts as JUnit test cases to this `file`")
-	return without(cmd, append(securityFlags, "ns", "output", "timeout")...)
+	return env.Without(cmd, append(env.SecurityFlags, "ns", "output", "timeout")...)
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/tier"
 )
@@ -71,10 +72,10 @@ func TestLoadtestCallWithEachClient(t *testing.T) {
 		}
 		t.Run(client, func(t *testing.T) {
 			t.Parallel()
-			if r := cli(t, args("meet "+client)...); r.code != exitOK {
+			if r := cli(t, args("meet "+client)...); r.code != env.ExitOK {
 				t.Errorf("all callers in flight: exit %d, %s", r.code, r.stderr)
 			}
-			if r := cli(t, args("export")...); r.code == exitOK || !strings.Contains(r.stderr, "returns an iterator") {
+			if r := cli(t, args("export")...); r.code == env.ExitOK || !strings.Contains(r.stderr, "returns an iterator") {
 				t.Errorf("a generator: exit %d, %s; want a refusal", r.code, r.stderr)
 			}
 			if client != "go" {

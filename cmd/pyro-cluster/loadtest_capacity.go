@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/report"
 	"github.com/pyro-cluster/pyro-cluster/loadtest"
 )
@@ -20,7 +21,7 @@ type capacityFlags struct {
 	overload  float64
 }
 
-func newLoadtestCapacity(g *globals) *cobra.Command {
+func newLoadtestCapacity(e *env.Env) *cobra.Command {
 	f := &capacityFlags{runFlags: runFlags{Settings: loadtest.Defaults()}}
 	cmd := &cobra.Command{
 		Use:   "capacity [SCRIPT.py] [TARGET]",
@@ -43,7 +44,7 @@ The exit code is 1 if no rate meets the SLO, or if any trial gets a wrong answer
 		Example: `  pyro-cluster loadtest capacity --spawn nodes=3,replicas=3 --slo 'p99<50ms,lost=0' --fault kill:replica@2s+2s,every=5s --html capacity.html
   pyro-cluster loadtest capacity --call 'PYRONAME:bank balance user{{random:1000}}' --slo 'p99<20ms' --max-rate 5000`,
 		Args: optionalTarget,
-		RunE: func(cmd *cobra.Command, args []string) error { return f.search(g, cmd, args) },
+		RunE: func(cmd *cobra.Command, args []string) error { return f.search(e, cmd, args) },
 	}
 	flags := cmd.Flags()
 	f.addShared(flags)
@@ -70,8 +71,8 @@ func (f *capacityFlags) options(cfg *loadtest.Config) (loadtest.CapacityOptions,
 	return opts, opts.Check(cfg)
 }
 
-func (f *capacityFlags) search(g *globals, cmd *cobra.Command, args []string) error {
-	cfg, err := f.config(g, cmd, args)
+func (f *capacityFlags) search(e *env.Env, cmd *cobra.Command, args []string) error {
+	cfg, err := f.config(e, cmd, args)
 	opts, optionErr := f.options(cfg)
 	outputs, outputErr := checkOutputs([]output[*report.Capacity]{
 		{flag: "--json", path: f.json, write: (*report.Capacity).Write},
@@ -82,7 +83,7 @@ func (f *capacityFlags) search(g *globals, cmd *cobra.Command, args []string) er
 		return err
 	}
 	if f.dryRun {
-		return g.dryRun(cmd, cfg)
+		return dryRun(e, cmd, cfg)
 	}
 	ctx, abandon, release := untilAbandoned(cmd.Context())
 	defer release()
@@ -95,8 +96,8 @@ func (f *capacityFlags) search(g *globals, cmd *cobra.Command, args []string) er
 	}
 	err = outputs.save(result)
 	release()
-	if err := errors.Join(err, g.printReport(cmd.OutOrStdout(), result)); err != nil || result.OK {
+	if err := errors.Join(err, printReport(e, cmd.OutOrStdout(), result)); err != nil || result.OK {
 		return err
 	}
-	return &failure{exitFailed, errors.New(strings.Join(result.Problems, "; ")), ""}
+	return env.Fail(env.ExitFailed, errors.New(strings.Join(result.Problems, "; ")), "")
 }

@@ -11,10 +11,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/report"
 )
 
-func newLoadtestCompare(g *globals) *cobra.Command {
+func newLoadtestCompare(e *env.Env) *cobra.Command {
 	var strict bool
 	cmd := &cobra.Command{
 		Use:   "compare A.json... [vs] B.json...",
@@ -34,7 +35,7 @@ B also counts as worse if it was cut short, for example by a crash, and A was no
   pyro-cluster loadtest compare yesterday.json today.json`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if a, b := comparedSides(args); len(a) == 0 || len(b) == 0 {
-				return usageError(fmt.Errorf("got %s, want two reports, or two lists of reports with vs between them", display.Count(len(args), "argument")), seeHelp(cmd))
+				return env.UsageError(fmt.Errorf("got %s, want two reports, or two lists of reports with vs between them", display.Count(len(args), "argument")), env.SeeHelp(cmd))
 			}
 			return nil
 		},
@@ -44,11 +45,11 @@ B also counts as worse if it was cut short, for example by a crash, and A was no
 			if err := refusal(err); err != nil {
 				return err
 			}
-			return g.compare(cmd.OutOrStdout(), reports[:len(a)], reports[len(a):], strict)
+			return compareReports(e, cmd.OutOrStdout(), reports[:len(a)], reports[len(a):], strict)
 		},
 	}
 	cmd.Flags().BoolVar(&strict, "strict", false, "also exit with 1 if a metric is inconclusive or could not be compared")
-	return without(cmd, append(securityFlags, "ns", "timeout")...)
+	return env.Without(cmd, append(env.SecurityFlags, "ns", "timeout")...)
 }
 
 // comparedSides splits the arguments of compare.  A side is empty if they are malformed.
@@ -62,13 +63,13 @@ func comparedSides(args []string) (a, b []string) {
 	return nil, nil
 }
 
-func (g *globals) compare(w io.Writer, a, b []*report.Report, strict bool) error {
+func compareReports(e *env.Env, w io.Writer, a, b []*report.Report, strict bool) error {
 	differences, err := report.CompareRuns(a, b)
 	if err != nil {
-		return usageError(err, "")
+		return env.UsageError(err, "")
 	}
-	if g.output == "json" {
-		err = printJSON(w, differences)
+	if e.IsJSON() {
+		err = env.PrintJSON(w, differences)
 	} else {
 		err = report.WriteRunsComparison(w, a, b, differences)
 	}
@@ -91,7 +92,7 @@ func (g *globals) compare(w io.Writer, a, b []*report.Report, strict bool) error
 		reasons = append(reasons, "cannot tell: "+strings.Join(undecided, ", "))
 	}
 	if len(reasons) > 0 {
-		return &failure{exitFailed, errors.New(strings.Join(reasons, "; ")), ""}
+		return env.Fail(env.ExitFailed, errors.New(strings.Join(reasons, "; ")), "")
 	}
 	return nil
 }

@@ -6,16 +6,17 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/loadtest"
 )
 
-func newLoadtestCounter(g *globals) *cobra.Command {
+func newLoadtestCounter(e *env.Env) *cobra.Command {
 	var opts loadtest.CounterOptions
 	cmd := &cobra.Command{
-		Use: "counter", Short: "Serve a replica of the counter; loadtest run starts it", Hidden: true, Args: exactly(),
+		Use: "counter", Short: "Serve a replica of the counter; loadtest run starts it", Hidden: true, Args: env.Exactly(),
 		Example: "  pyro-cluster loadtest counter --port 7000",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			opts.Nodes = g.nodes
+			opts.Nodes = e.Nodes
 			return loadtest.ServeCounter(cmd.Context(), opts, func(uri python.URI) { fmt.Fprintln(cmd.OutOrStdout(), "serving", uri) })
 		},
 	}
@@ -24,5 +25,5 @@ func newLoadtestCounter(g *globals) *cobra.Command {
 	flags.StringVar(&opts.Advertise, "advertise", "", "`host:port` at which clients reach the server, if it differs from the listening address")
 	flags.BoolVar(&opts.Primary, "primary", false, "use primary mode: one replica runs the calls, and the others get its state")
 	flags.IntVar(&opts.PaddingBytes, "padding", 0, "`bytes` of padding to add to the state")
-	return without(cmd, append(securityFlags, "output", "timeout")...)
+	return env.Without(cmd, append(env.SecurityFlags, "output", "timeout")...)
 }

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/report"
 )
 
@@ -42,12 +43,12 @@ func checkOutputs[R any](all []output[R]) (outputs[R], error) {
 			continue
 		}
 		if err := o.check(); err != nil {
-			errs = append(errs, &failure{exitFailed, fmt.Errorf("%s: %w", o.flag, err), "name a file that can be written"})
+			errs = append(errs, env.Fail(env.ExitFailed, fmt.Errorf("%s: %w", o.flag, err), "name a file that can be written"))
 			continue
 		}
 		for _, other := range out {
 			if other.path == o.path {
-				errs = append(errs, usageError(fmt.Errorf("%s and %s name the same file", other.flag, o.flag), "give each a file of its own"))
+				errs = append(errs, env.UsageError(fmt.Errorf("%s and %s name the same file", other.flag, o.flag), "give each a file of its own"))
 			}
 		}
 		out = append(out, o)

@@ -13,6 +13,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/certs"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/servant"
 	"github.com/pyro-cluster/pyro-cluster/loadtest"
 	"github.com/pyro-cluster/pyro-cluster/naming"
@@ -27,7 +28,7 @@ type serveFlags struct {
 	mode     string // replication mode of the counter; empty for the stateless server
 }
 
-func newLoadtestServe(g *globals) *cobra.Command {
+func newLoadtestServe(e *env.Env) *cobra.Command {
 	f := &serveFlags{}
 	cmd := &cobra.Command{
 		Use:     "serve",
@@ -46,19 +47,19 @@ With --replicated, it serves one replica of a counter that keeps the ledger in i
 With --http-port, it serves the health checks /livez and /readyz. The server is ready once it has joined the group.`,
 		Example: `  pyro-cluster loadtest serve --group loadtest --ns n1:9090,n2:9090,n3:9090 --host 10.0.0.5 --ledger /var/tmp/ledger
   pyro-cluster loadtest serve --alone --port 7000`,
-		Args: exactly(),
+		Args: env.Exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := refusal(f.check(g.nodes), f.secure(&g.secure)); err != nil {
+			if err := refusal(f.check(e.Nodes), f.secure(&e.Security)); err != nil {
 				return err
 			}
-			defer asService(cmd)()
-			f.opts.Intercept = g.traces.Serve()
-			return f.serve(cmd, g.nodes)
+			defer env.AsService(cmd)()
+			f.opts.Intercept = e.Traces.Serve()
+			return f.serve(cmd, e.Nodes)
 		},
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&f.opts.Group, "group", "", "object `group` to join")
-	flags.Var(&enum{&f.mode, []string{"active", "primary"}}, "replicated", "serve a replicated counter in this mode")
+	flags.Var(env.Choice(&f.mode, "active", "primary"), "replicated", "serve a replicated counter in this mode")
 	flags.BoolVar(&f.alone, "alone", false, "serve without a name server")
 	flags.StringVar(&f.opts.Member, "member", "", "member `id` in the group; a restart with the same id replaces the old member (default: a new one)")
 	flags.StringVar(&f.opts.Host, "host", "localhost", "`host` to bind and to advertise")
@@ -68,7 +69,7 @@ With --http-port, it serves the health checks /livez and /readyz. The server is 
 	flags.StringSliceVar(&f.opts.Ledgers, "ledgers", nil, "ledger `files` of all group members, which must all run on this machine.  The server reads these files to tell a client whether a call ran on another member.  Has no effect without --answers and --ledger")
 	flags.StringVar(&f.opts.Answers, "answers", "", "`directory` for the reply cache, shared by the servers on one machine, so that each call runs only once (for \"loadtest run --contract once\")")
 	flags.IntVar(&f.httpPort, "http-port", 0, "TCP port for /livez and /readyz; 0 turns it off")
-	return without(cmd, "output", "timeout")
+	return env.Without(cmd, "output", "timeout")
 }
 
 func (f *serveFlags) check(nodes []string) error {
@@ -78,34 +79,34 @@ func (f *serveFlags) check(nodes []string) error {
 	var errs []error
 	switch {
 	case f.alone && (f.opts.Group != "" || f.opts.Member != ""):
-		errs = append(errs, usageError(errors.New("--alone excludes --group and --member"), "leave it out to join a group"))
+		errs = append(errs, env.UsageError(errors.New("--alone excludes --group and --member"), "leave it out to join a group"))
 	case !f.alone && f.opts.Group == "":
-		errs = append(errs, usageError(errors.New("no --group"), "name the object group to join, or serve without a name server with --alone"))
+		errs = append(errs, env.UsageError(errors.New("no --group"), "name the object group to join, or serve without a name server with --alone"))
 	}
 	if f.mode != "" && (f.alone || f.opts.Ledger != "" || len(f.opts.Ledgers) > 0 || f.opts.Answers != "") {
-		errs = append(errs, usageError(errors.New("--replicated excludes --alone, --ledger, --ledgers and --answers"), "the cluster stores the counter and its ledger"))
+		errs = append(errs, env.UsageError(errors.New("--replicated excludes --alone, --ledger, --ledgers and --answers"), "the cluster stores the counter and its ledger"))
 	}
 	if f.opts.Port < 0 || f.opts.Port > 65535 {
-		errs = append(errs, usageError(fmt.Errorf("--port is %d", f.opts.Port), "give a port from 0 to 65535"))
+		errs = append(errs, env.UsageError(fmt.Errorf("--port is %d", f.opts.Port), "give a port from 0 to 65535"))
 	}
 	if f.httpPort < 0 || f.httpPort > 65535 {
-		errs = append(errs, usageError(fmt.Errorf("--http-port is %d", f.httpPort), "give a port from 0 to 65535"))
+		errs = append(errs, env.UsageError(fmt.Errorf("--http-port is %d", f.httpPort), "give a port from 0 to 65535"))
 	}
 	return errors.Join(errs...)
 }
 
 // secure configures TLS for serving the object, if there is a certificate, and for connecting to the
 // nodes.
-func (f *serveFlags) secure(s *security) (err error) {
+func (f *serveFlags) secure(s *env.Security) (err error) {
 	if !f.alone {
-		if f.opts.Names, err = s.client(); err != nil {
+		if f.opts.Names, err = s.ProxyOptions(); err != nil {
 			return err
 		}
 	}
-	if err := s.check(); err != nil || s.cert == "" {
+	if err := s.Check(); err != nil || s.Cert == "" {
 		return err
 	}
-	files, err := tlsFiles("--tls-cert and --tls-key", certs.Options{Cert: s.cert, Key: s.key})
+	files, err := env.TLSFiles("--tls-cert and --tls-key", certs.Options{Cert: s.Cert, Key: s.Key})
 	if err == nil {
 		f.opts.TLS = files.Server()
 	}
@@ -118,7 +119,7 @@ func (f *serveFlags) serve(cmd *cobra.Command, nodes []string) error {
 	if f.httpPort != 0 {
 		ln, err := net.Listen("tcp", join(f.opts.Host, f.httpPort))
 		if err != nil {
-			return bindError(err, "--http-port")
+			return env.BindError(err, "--http-port")
 		}
 		defer serveProbes(ln, func() error {
 			if !joined.Load() || ctx.Err() != nil {
@@ -135,7 +136,7 @@ func (f *serveFlags) serve(cmd *cobra.Command, nodes []string) error {
 		joined.Store(true)
 		fmt.Fprintln(cmd.OutOrStdout(), "serving", uri)
 	})
-	return bindError(namingError(err, nodes), "--port")
+	return env.BindError(env.NamingError(err, nodes), "--port")
 }
 
 // serveCounter is [servant.Serve] for the replicated counter.

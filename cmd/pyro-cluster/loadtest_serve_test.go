@@ -5,6 +5,7 @@ import (
 	"net"
 	"testing"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 )
 
@@ -28,7 +29,7 @@ func TestServeProbes(t *testing.T) {
 	if got, want := probe(t, ports, "/livez"), "200 ok\n"; got != want {
 		t.Errorf("livez before it has joined: got %q, want %q", got, want)
 	}
-	if r := waiting.stop(); r.code != exitOK {
+	if r := waiting.stop(); r.code != env.ExitOK {
 		t.Errorf("stopped before it had joined: exit %d, stderr %q", r.code, r.stderr)
 	}
 
@@ -38,7 +39,7 @@ func TestServeProbes(t *testing.T) {
 		t.Errorf("readyz of a member: got %q, want %q", got, want)
 	}
 	// Leaving waits for the name server, which is not there any more.
-	if r := node.stop(); r.code != exitOK {
+	if r := node.stop(); r.code != env.ExitOK {
 		t.Fatalf("node: exit %d, stderr %q", r.code, r.stderr)
 	}
 	joined.cancel()

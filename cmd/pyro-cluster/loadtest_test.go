@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/report"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testcert"
@@ -61,9 +62,9 @@ func TestLoadtestCompareStrict(t *testing.T) {
 		code int
 		want string
 	}{
-		{slices.Concat(steady, []string{"--strict"}), exitOK, "B is not worse"},
-		{erratic, exitOK, "CANNOT TELL"},
-		{slices.Concat(erratic, []string{"--strict"}), exitFailed, `cannot tell: p50 of "run"`},
+		{slices.Concat(steady, []string{"--strict"}), env.ExitOK, "B is not worse"},
+		{erratic, env.ExitOK, "CANNOT TELL"},
+		{slices.Concat(erratic, []string{"--strict"}), env.ExitFailed, `cannot tell: p50 of "run"`},
 	} {
 		r := cli(t, slices.Concat([]string{"loadtest", "compare"}, steady, []string{"vs"}, test.args)...)
 		if r.code != test.code || !strings.Contains(r.stdout+r.stderr, test.want) {

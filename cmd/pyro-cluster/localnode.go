@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 )
 
 // adminCommands and their subcommands prefer a node on this machine.  By default, and under an ACL
@@ -27,24 +29,24 @@ func isAdminCommand(cmd *cobra.Command) bool {
 	return slices.ContainsFunc(adminCommands, func(c string) bool { return strings.HasPrefix(path+" ", c+" ") })
 }
 
-// preferLocalNodes narrows g.nodes to the nodes on this machine, if they answer.
-func (g *globals) preferLocalNodes(ctx context.Context) {
-	if len(g.nodes) < 2 {
+// preferLocalNodes narrows e.Nodes to the nodes on this machine, if they answer.
+func preferLocalNodes(ctx context.Context, e *env.Env) {
+	if len(e.Nodes) < 2 {
 		return
 	}
-	local := localNodes(ctx, g.nodes)
-	if len(local) == 0 || len(local) == len(g.nodes) {
+	local := localNodes(ctx, e.Nodes)
+	if len(local) == 0 || len(local) == len(e.Nodes) {
 		return
 	}
-	c, err := g.clientOf(local)
+	c, err := e.ClientOf(local)
 	if err != nil {
 		return // the command reports it
 	}
 	defer c.Close()
-	ctx, cancel := context.WithTimeout(ctx, min(localNodeTimeout, g.timeout))
+	ctx, cancel := context.WithTimeout(ctx, min(localNodeTimeout, e.Timeout))
 	defer cancel()
 	if _, err := c.Nodes(ctx); err == nil {
-		g.nodes = local
+		e.Nodes = local
 	}
 }
 

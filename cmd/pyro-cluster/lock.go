@@ -16,15 +16,16 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/proctree"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/backoff"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/escape"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/outlet"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
 // fenceVariable passes the lock's fencing token to the command.
-const fenceVariable = variablePrefix + "FENCE"
+const fenceVariable = env.VariablePrefix + "FENCE"
 
-func newLock(g *globals) *cobra.Command {
+func newLock(e *env.Env) *cobra.Command {
 	var opts naming.LockOptions
 	var wait time.Duration
 	cmd := &cobra.Command{
@@ -48,7 +49,7 @@ The environment variable ` + fenceVariable + ` holds the fencing token, a number
 			if cmd.Flags().Changed("wait") && wait == 0 {
 				opts.Wait = -1
 			}
-			return g.withLocks(cmd, &opts, func(c *naming.Client, stops <-chan os.Signal) error {
+			return withLocks(e, cmd, &opts, func(c *naming.Client, stops <-chan os.Signal) error {
 				l, err := c.Lock(cmd.Context(), args[0], opts)
 				if err != nil && cmd.Context().Err() != nil {
 					return errStopped
@@ -56,9 +57,9 @@ The environment variable ` + fenceVariable + ` holds the fencing token, a number
 				if err != nil {
 					return err
 				}
-				lost, err := g.runLocked(cmd, l, opts.TTL, args[1:], stops)
+				lost, err := runLocked(e, cmd, l, opts.TTL, args[1:], stops)
 				if lost {
-					return &failure{exitFailed, errors.New("the lock was lost, and the command was stopped"), `no node could be reached for --ttl, somebody revoked the lease, or the cluster was restored: see "pyro-cluster ns holder"`}
+					return env.Fail(env.ExitFailed, errors.New("the lock was lost, and the command was stopped"), `no node could be reached for --ttl, somebody revoked the lease, or the cluster was restored: see "pyro-cluster ns holder"`)
 				}
 				return err
 			})
@@ -66,10 +67,10 @@ The environment variable ` + fenceVariable + ` holds the fencing token, a number
 	}
 	addLockFlags(cmd, &opts)
 	cmd.Flags().DurationVar(&wait, "wait", 0, "how long to wait for the lock; 0s means do not wait (default: forever)")
-	return without(cmd, "output")
+	return env.Without(cmd, "output")
 }
 
-func newElect(g *globals) *cobra.Command {
+func newElect(e *env.Env) *cobra.Command {
 	var opts naming.LockOptions
 	cmd := &cobra.Command{
 		Use:   "elect NAME -- COMMAND [ARG...]",
@@ -82,7 +83,7 @@ the command exits on its own, in which case it returns the command's exit code. 
 		Example: "  pyro-cluster elect scheduler --value $(hostname):8000 -- ./scheduler --port 8000",
 		Args:    lockArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return g.withLocks(cmd, &opts, func(c *naming.Client, stops <-chan os.Signal) error {
+			return withLocks(e, cmd, &opts, func(c *naming.Client, stops <-chan os.Signal) error {
 				// A failed TLS handshake returns at once, and all standbys together would flood the nodes.
 				pause := backoff.New(100*time.Millisecond, 2*time.Second)
 				for {
@@ -90,8 +91,8 @@ the command exits on its own, in which case it returns the command's exit code. 
 					if err != nil && cmd.Context().Err() != nil {
 						return errStopped
 					}
-					if code, _ := classify(namingError(err, g.nodes)); code == exitUnreachable {
-						g.log.Warn("this machine cannot be elected now", slog.Any("error", err))
+					if code, _ := env.Classify(env.NamingError(err, e.Nodes)); code == env.ExitUnreachable {
+						e.Log.Warn("this machine cannot be elected now", slog.Any("error", err))
 						if !pause.Wait(cmd.Context()) {
 							return errStopped
 						}
@@ -101,17 +102,17 @@ the command exits on its own, in which case it returns the command's exit code. 
 						return err
 					}
 					pause.Reset()
-					lost, err := g.runLocked(cmd, l, opts.TTL, args[1:], stops)
+					lost, err := runLocked(e, cmd, l, opts.TTL, args[1:], stops)
 					if !lost {
 						return err
 					}
-					g.log.Warn("the election was lost, and the command was stopped: campaigning again")
+					e.Log.Warn("the election was lost, and the command was stopped: campaigning again")
 				}
 			})
 		},
 	}
 	addLockFlags(cmd, &opts)
-	return without(cmd, "output")
+	return env.Without(cmd, "output")
 }
 
 func addLockFlags(cmd *cobra.Command, opts *naming.LockOptions) {
@@ -122,20 +123,20 @@ func addLockFlags(cmd *cobra.Command, opts *naming.LockOptions) {
 // lockArgs wants the name of a lock and, after --, a command that exists.
 func lockArgs(cmd *cobra.Command, args []string) error {
 	if cmd.ArgsLenAtDash() != 1 || len(args) < 2 {
-		return usageError(errors.New("want NAME -- COMMAND"), seeHelp(cmd))
+		return env.UsageError(errors.New("want NAME -- COMMAND"), env.SeeHelp(cmd))
 	}
 	if _, err := exec.LookPath(args[1]); err != nil {
-		return usageError(err, "give a command that this machine has")
+		return env.UsageError(err, "give a command that this machine has")
 	}
 	return nil
 }
 
 // withLocks runs f with a client and the shutdown signals, without a timeout.
-func (g *globals) withLocks(cmd *cobra.Command, opts *naming.LockOptions, f func(c *naming.Client, stops <-chan os.Signal) error) error {
+func withLocks(e *env.Env, cmd *cobra.Command, opts *naming.LockOptions, f func(c *naming.Client, stops <-chan os.Signal) error) error {
 	if err := checkTTL("ttl", opts.TTL); err != nil {
 		return err
 	}
-	ctx, cancel, err := g.context(cmd)
+	ctx, cancel, err := e.Context(cmd)
 	if err != nil {
 		return err
 	}
@@ -143,8 +144,8 @@ func (g *globals) withLocks(cmd *cobra.Command, opts *naming.LockOptions, f func
 	if opts.Value == "" {
 		opts.Value, _ = os.Hostname()
 	}
-	g.log = warnings(cmd)
-	c, err := g.client()
+	e.Log = warnings(cmd)
+	c, err := e.Client()
 	if err != nil {
 		return err
 	}
@@ -162,7 +163,7 @@ func (g *globals) withLocks(cmd *cobra.Command, opts *naming.LockOptions, f func
 		err = errStopped
 	}
 	if err != errStopped {
-		return namingError(err, g.nodes)
+		return env.NamingError(err, e.Nodes)
 	}
 	signal.Stop(stops) // after Stop returns, any signal that arrived is in stops
 	s := os.Signal(syscall.SIGTERM)
@@ -170,16 +171,11 @@ func (g *globals) withLocks(cmd *cobra.Command, opts *naming.LockOptions, f func
 	case s = <-stops:
 	default:
 	}
-	return exitStatus(128 + int(s.(syscall.Signal)))
+	return env.ExitStatus(128 + int(s.(syscall.Signal)))
 }
 
 // errStopped means that the program was told to stop before it ran its command.
 var errStopped = errors.New("told to stop")
-
-// exitStatus is an exit code that is passed on without a message.
-type exitStatus int
-
-func (s exitStatus) Error() string { return fmt.Sprintf("exit code %d", int(s)) }
 
 // unlockTimeout bounds the release of the lock after the command has ended.  It covers an election.
 // Without a release the lock's lease expires.
@@ -187,12 +183,12 @@ const unlockTimeout = 3 * time.Second
 
 // runLocked runs a command, and releases the lock when all its processes are gone.  It returns true if
 // the command was stopped because the lock was lost.
-func (g *globals) runLocked(cmd *cobra.Command, l *naming.Lock, ttl time.Duration, args []string, stops <-chan os.Signal) (lost bool, err error) {
+func runLocked(e *env.Env, cmd *cobra.Command, l *naming.Lock, ttl time.Duration, args []string, stops <-chan os.Signal) (lost bool, err error) {
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(cmd.Context()), unlockTimeout)
 		defer cancel()
 		if err := l.Unlock(ctx); err != nil && !lost {
-			g.log.Warn("cannot release the lock; it stays held until its TTL expires", slog.Any("error", err))
+			e.Log.Warn("cannot release the lock; it stays held until its TTL expires", slog.Any("error", err))
 		}
 	}()
 	if cmd.Context().Err() != nil {
@@ -204,7 +200,7 @@ func (g *globals) runLocked(cmd *cobra.Command, l *naming.Lock, ttl time.Duratio
 	if o, ok := child.Stderr.(*outlet.Outlet); ok {
 		child.Stderr = escape.Raw(o.Stream()) // the command may want to know whether it is a terminal
 	}
-	onTerminal := hasTerminal()
+	onTerminal := env.HasTerminal()
 	signals, stopForwarding := forwardedSignals(cmd.Context(), stops, onTerminal)
 	defer stopForwarding()
 	r, err := proctree.Run(child, proctree.Options{
@@ -213,16 +209,16 @@ func (g *globals) runLocked(cmd *cobra.Command, l *naming.Lock, ttl time.Duratio
 		// take effect.
 		Grace: ttl / 12,
 		Leftover: func() {
-			g.log.Warn("the command has ended and left processes running: the lock is held until they are stopped")
+			e.Log.Warn("the command has ended and left processes running: the lock is held until they are stopped")
 		},
 	})
 	switch {
 	case errors.Is(err, proctree.ErrSupervisorEnded):
-		return false, &failure{exitFailed, err, "to stop the command, send the signal to pyro-cluster itself"}
+		return false, env.Fail(env.ExitFailed, err, "to stop the command, send the signal to pyro-cluster itself")
 	case err != nil:
-		return false, &failure{exitFailed, err, "check that it can be run"}
+		return false, env.Fail(env.ExitFailed, err, "check that it can be run")
 	case r.Code != 0:
-		return r.Lost, exitStatus(r.Code)
+		return r.Lost, env.ExitStatus(r.Code)
 	}
 	return r.Lost, nil
 }
@@ -242,15 +238,15 @@ func lockRowOf(l naming.LockInfo) lockRow {
 	return lockRow{l.Name, l.Value, l.Fence, l.Since, l.Client, l.Waiting, l.Lease}
 }
 
-func newNSLocks(g *globals) *cobra.Command {
+func newNSLocks(e *env.Env) *cobra.Command {
 	var prefix string
 	cmd := &cobra.Command{
 		Use:     "locks",
 		Short:   "List the locks and elections that currently have a holder",
 		Example: "  pyro-cluster ns locks --prefix nightly-",
-		Args:    exactly(),
+		Args:    env.Exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return g.withClient(cmd, func(ctx context.Context, c *naming.Client) error {
+			return e.WithClient(cmd, func(ctx context.Context, c *naming.Client) error {
 				locks, err := c.Locks(ctx, prefix)
 				if err != nil {
 					return err
@@ -259,10 +255,10 @@ func newNSLocks(g *globals) *cobra.Command {
 				for i, l := range locks {
 					rows[i] = lockRowOf(l)
 				}
-				return g.print(cmd.OutOrStdout(), rows, func(w io.Writer) {
-					row(w, "NAME", "HOLDER", "SINCE", "TOKEN", "WAITING", "CLIENT", "LEASE")
+				return e.Print(cmd.OutOrStdout(), rows, func(w io.Writer) {
+					env.Row(w, "NAME", "HOLDER", "SINCE", "TOKEN", "WAITING", "CLIENT", "LEASE")
 					for _, r := range rows {
-						row(w, r.Name, r.Holder, r.Since.Format(time.DateTime), r.Fence, r.Waiting, r.Client, r.Lease)
+						env.Row(w, r.Name, r.Holder, r.Since.Format(time.DateTime), r.Fence, r.Waiting, r.Client, r.Lease)
 					}
 				})
 			})
@@ -272,22 +268,22 @@ func newNSLocks(g *globals) *cobra.Command {
 	return cmd
 }
 
-func newNSHolder(g *globals) *cobra.Command {
+func newNSHolder(e *env.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:     "holder NAME",
 		Short:   "Print the holder of a lock or the winner of an election",
 		Example: "  pyro-cluster ns holder scheduler",
-		Args:    exactly("NAME"),
+		Args:    env.Exactly("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return g.withClient(cmd, func(ctx context.Context, c *naming.Client) error {
+			return e.WithClient(cmd, func(ctx context.Context, c *naming.Client) error {
 				l, held, err := c.Holder(ctx, args[0])
 				if err != nil {
 					return err
 				}
 				if !held {
-					return &failure{exitNotFound, fmt.Errorf("nobody holds %s", args[0]), `see "pyro-cluster ns locks"`}
+					return env.Fail(env.ExitNotFound, fmt.Errorf("nobody holds %s", args[0]), `see "pyro-cluster ns locks"`)
 				}
-				return g.print(cmd.OutOrStdout(), lockRowOf(l), func(w io.Writer) { fmt.Fprintln(w, printableText(l.Value)) })
+				return e.Print(cmd.OutOrStdout(), lockRowOf(l), func(w io.Writer) { fmt.Fprintln(w, env.Printable(l.Value)) })
 			})
 		},
 	}

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/spawn"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/tier"
 )
@@ -25,11 +26,11 @@ func TestLock(t *testing.T) {
 	if fence := holder.line(""); len(fence) < len(strings.TrimSpace(first.stdout)) || fence == strings.TrimSpace(first.stdout) {
 		t.Errorf("the second fence is %s, want one above %s", fence, first.stdout)
 	}
-	if r := cli(t, "lock", "x", "--wait", "0s", "--ns", ns, "--", "true"); r.code != exitRefused {
-		t.Errorf("without waiting: got %+v, want exit %d", r, exitRefused)
+	if r := cli(t, "lock", "x", "--wait", "0s", "--ns", ns, "--", "true"); r.code != env.ExitRefused {
+		t.Errorf("without waiting: got %+v, want exit %d", r, env.ExitRefused)
 	}
-	if r := cli(t, "lock", "x", "--wait", "50ms", "--ns", ns, "--", "true"); r.code != exitRefused {
-		t.Errorf("after 50 ms: got %+v, want exit %d", r, exitRefused)
+	if r := cli(t, "lock", "x", "--wait", "50ms", "--ns", ns, "--", "true"); r.code != env.ExitRefused {
+		t.Errorf("after 50 ms: got %+v, want exit %d", r, env.ExitRefused)
 	}
 	if got := must(t, "ns", "holder", "x", "--ns", ns); got != "here" {
 		t.Errorf("holder: got %q, want here", got)
@@ -48,11 +49,11 @@ func TestLock(t *testing.T) {
 		t.Errorf("stopped: got %+v, want exit %d", r, 128+int(syscall.SIGTERM))
 	}
 	next.line("next")
-	if r := next.wait(); r.code != exitOK {
+	if r := next.wait(); r.code != env.ExitOK {
 		t.Errorf("the next: got %+v, want exit 0", r)
 	}
-	if r := cli(t, "ns", "holder", "x", "--ns", ns); r.code != exitNotFound {
-		t.Errorf("holder of a lock that nobody has: got %+v, want exit %d", r, exitNotFound)
+	if r := cli(t, "ns", "holder", "x", "--ns", ns); r.code != env.ExitNotFound {
+		t.Errorf("holder of a lock that nobody has: got %+v, want exit %d", r, env.ExitNotFound)
 	}
 }
 
@@ -77,8 +78,8 @@ func TestLostLock(t *testing.T) {
 	elected.line("runs")
 	revoke("x")
 	revoke("y")
-	if r := locked.wait(); r.code != exitFailed || !strings.Contains(r.stderr, "the lock was lost") {
-		t.Errorf("lock: got %+v, want exit %d, and why", r, exitFailed)
+	if r := locked.wait(); r.code != env.ExitFailed || !strings.Contains(r.stderr, "the lock was lost") {
+		t.Errorf("lock: got %+v, want exit %d, and why", r, env.ExitFailed)
 	}
 	elected.line("runs")
 	if r := elected.stop(); r.code != 128+int(syscall.SIGTERM) {
@@ -119,7 +120,7 @@ func TestLockAndSignals(t *testing.T) {
 	paused.Signal(syscall.SIGSTOP)
 	lock("echo runs")
 	paused.Signal(syscall.SIGCONT)
-	if code, err := paused.Exit(t.Context()); code != exitFailed || err != nil {
-		t.Errorf("a program that stood still while others got its lock: got exit %d, %v, want %d", code, err, exitFailed)
+	if code, err := paused.Exit(t.Context()); code != env.ExitFailed || err != nil {
+		t.Errorf("a program that stood still while others got its lock: got exit %d, %v, want %d", code, err, env.ExitFailed)
 	}
 }

@@ -12,6 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"go.uber.org/goleak"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -34,16 +36,16 @@ func cli(t *testing.T, args ...string) result {
 
 func cliInput(t *testing.T, stdin string, args ...string) result {
 	t.Helper()
-	return cliIn(t, environment{}, stdin, args...)
+	return cliIn(t, env.Machine{}, stdin, args...)
 }
 
 // cliIn runs a command in an environment of the test's own: that of the machine counts for none.
-func cliIn(t *testing.T, env environment, stdin string, args ...string) result {
+func cliIn(t *testing.T, machine env.Machine, stdin string, args ...string) result {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), deadline)
 	defer cancel()
 	var stdout, stderr strings.Builder
-	code := printError(&stderr, run(ctx, env, args, strings.NewReader(stdin), &stdout, &stderr))
+	code := env.PrintError(&stderr, run(ctx, machine, args, strings.NewReader(stdin), &stdout, &stderr))
 	if ctx.Err() != nil {
 		t.Fatalf("%v did not end in %v", args, deadline)
 	}
@@ -54,7 +56,7 @@ func cliIn(t *testing.T, env environment, stdin string, args ...string) result {
 func must(t *testing.T, args ...string) string {
 	t.Helper()
 	r := cli(t, args...)
-	if r.code != exitOK {
+	if r.code != env.ExitOK {
 		t.Fatalf("%v: exit %d, stderr %q", args, r.code, r.stderr)
 	}
 	return strings.TrimSuffix(r.stdout, "\n")
@@ -86,7 +88,7 @@ func start(t *testing.T, args ...string) *command {
 	})
 	go func() {
 		defer close(c.done)
-		c.code = printError(&c.stderr, run(ctx, environment{}, args, strings.NewReader(""), w, &c.stderr))
+		c.code = env.PrintError(&c.stderr, run(ctx, env.Machine{}, args, strings.NewReader(""), w, &c.stderr))
 		w.Close()
 		reading.Wait()
 	}()
@@ -167,10 +169,10 @@ func TestHelp(t *testing.T) {
 	walk = func(cmd *cobra.Command) {
 		path := strings.Fields(cmd.CommandPath())[1:]
 		r := cli(t, append(path, "--help")...)
-		if r.code != exitOK || !strings.Contains(r.stdout, "Usage:") || r.stderr != "" {
+		if r.code != env.ExitOK || !strings.Contains(r.stdout, "Usage:") || r.stderr != "" {
 			t.Errorf("%v --help: exit %d, stdout %q, stderr %q; want a usage text", path, r.code, r.stdout, r.stderr)
 		}
-		narrow := cliIn(t, environment{terminalColumns: 80}, "", append(path, "--help")...).stdout
+		narrow := cliIn(t, env.Machine{TerminalColumns: 80}, "", append(path, "--help")...).stdout
 		if !slices.Equal(strings.Fields(narrow), strings.Fields(r.stdout)) {
 			t.Errorf("%v --help has other words at 80 columns", path)
 		}
@@ -189,7 +191,7 @@ func TestHelp(t *testing.T) {
 			walk(sub)
 		}
 	}
-	walk(newRoot(environment{}))
+	walk(newRoot(newEnv(env.Machine{})))
 }
 
 // TestSynonyms: commands also have the names that other tools use.

@@ -20,6 +20,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/certs"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/spawn"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testcert"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
@@ -80,7 +81,7 @@ func TestRecipe(t *testing.T) {
 
 	for _, name := range []string{"bank", "joe"} {
 		want := fmt.Sprintf(`not a certificate of a node: that of %q lacks URI:pyro-cluster:node in subjectAltName: issue one that has it, if this is to be a node`, name)
-		if r := cli(t, node(2, name, join...)...); r.code != exitUsage || !strings.HasSuffix(r.lastLine(), want) {
+		if r := cli(t, node(2, name, join...)...); r.code != env.ExitUsage || !strings.HasSuffix(r.lastLine(), want) {
 			t.Errorf("node with the certificate of %s: exit %d, %q; want 2 and ... %q", name, r.code, r.lastLine(), want)
 		}
 		files, err := certs.Open(certs.Options{Cert: filepath.Join(pki, name+".pem"), Key: filepath.Join(pki, name+".key"), CA: filepath.Join(pki, "ca.pem")})
@@ -273,20 +274,20 @@ func TestCertificateCommands(t *testing.T) {
 		code int
 		want string // in what it prints
 	}{
-		{[]string{"issue", pki, "joe", "ann", "--days", "3"}, exitOK, "ann   client"},
-		{[]string{"issue", pki, "joe"}, exitFailed, "joe.pem exists already: renew it with"},
-		{[]string{"issue", pki, "joe", "--replace"}, exitOK, "joe   client"},
-		{[]string{"issue", pki, "10.0.0.7", "--for", "server", "--host", "*.example.org"}, exitOK, "*.example.org,localhost,10.0.0.7,127.0.0.1,::1"},
-		{[]string{"issue", pki}, exitUsage, "want a DIR and at least one NAME"},
-		{[]string{"issue", pki, "bob", "--host", "bob"}, exitUsage, "--host is for servers and nodes"},
-		{[]string{"issue", pki, "bob", "--days", "0"}, exitUsage, "--days is 0"},
-		{[]string{"issue", pki, "bob", "--tls-ca", "ca.pem"}, exitUsage, "--tls-ca means nothing here"},
-		{[]string{"renew", pki}, exitOK, "no certificate expires soon"},
-		{[]string{"renew", pki, "ann", "--days", "5", "-o", "json"}, exitOK, `"for": "client"`},
-		{[]string{"renew", pki, "bob"}, exitNotFound, `see "pyro-cluster tls list"`},
-		{[]string{"list", pki}, exitOK, "valid"},
-		{[]string{"list", pki + "2"}, exitNotFound, `make one with "pyro-cluster tls init"`},
-		{[]string{"init", pki}, exitFailed, "exists already: choose another directory"},
+		{[]string{"issue", pki, "joe", "ann", "--days", "3"}, env.ExitOK, "ann   client"},
+		{[]string{"issue", pki, "joe"}, env.ExitFailed, "joe.pem exists already: renew it with"},
+		{[]string{"issue", pki, "joe", "--replace"}, env.ExitOK, "joe   client"},
+		{[]string{"issue", pki, "10.0.0.7", "--for", "server", "--host", "*.example.org"}, env.ExitOK, "*.example.org,localhost,10.0.0.7,127.0.0.1,::1"},
+		{[]string{"issue", pki}, env.ExitUsage, "want a DIR and at least one NAME"},
+		{[]string{"issue", pki, "bob", "--host", "bob"}, env.ExitUsage, "--host is for servers and nodes"},
+		{[]string{"issue", pki, "bob", "--days", "0"}, env.ExitUsage, "--days is 0"},
+		{[]string{"issue", pki, "bob", "--tls-ca", "ca.pem"}, env.ExitUsage, "--tls-ca means nothing here"},
+		{[]string{"renew", pki}, env.ExitOK, "no certificate expires soon"},
+		{[]string{"renew", pki, "ann", "--days", "5", "-o", "json"}, env.ExitOK, `"for": "client"`},
+		{[]string{"renew", pki, "bob"}, env.ExitNotFound, `see "pyro-cluster tls list"`},
+		{[]string{"list", pki}, env.ExitOK, "valid"},
+		{[]string{"list", pki + "2"}, env.ExitNotFound, `make one with "pyro-cluster tls init"`},
+		{[]string{"init", pki}, env.ExitFailed, "exists already: choose another directory"},
 	} {
 		r := cli(t, append([]string{"tls"}, step.args...)...)
 		if r.code != step.code || !strings.Contains(r.stdout+r.stderr, step.want) {

@@ -18,28 +18,29 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/errcode"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/exports"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-func newNS(g *globals) *cobra.Command {
-	transfer := g.exportsProgram()
-	cmd := newGroup("ns", "Manage names and object groups",
+func newNS(e *env.Env) *cobra.Command {
+	cmd := env.NewGroup("ns", "Manage names and object groups",
 		"ns reads and changes the name server's entries: object names and object groups.  An object group is several servers behind one name.",
-		newNSList(g), newNSLookup(g), newNSRegister(g), newNSRemove(g), newNSSetMetadata(g), newNSYPLookup(g), newNSPing(g),
-		newNSMembers(g), newNSJoin(g), newNSLeave(g), newNSDrain(g), newNSResume(g), transfer.Export(), transfer.Import(), newNSWatch(g), newNSHistory(g), newNSDiff(g), newNSLocks(g), newNSHolder(g), newNSLease(g))
-	cmd.PersistentFlags().StringVar(&g.reason, "reason", "", "`text` to record in the history as the reason for this command's changes")
+		newNSList(e), newNSLookup(e), newNSRegister(e), newNSRemove(e), newNSSetMetadata(e), newNSYPLookup(e), newNSPing(e),
+		newNSMembers(e), newNSJoin(e), newNSLeave(e), newNSDrain(e), newNSResume(e), exports.ExportCommand(e), exports.ImportCommand(e), newNSWatch(e), newNSHistory(e), newNSDiff(e), newNSLocks(e), newNSHolder(e), newNSLease(e))
+	reason := cmd.PersistentFlags().String("reason", "", "`text` to record in the history as the reason for this command's changes")
 	for _, sub := range cmd.Commands() {
-		g.applyReason(sub)
+		applyReason(sub, reason)
 	}
 	return cmd
 }
 
 // applyReason makes a command run with --reason in its context, so that all its writes have it.
-func (g *globals) applyReason(cmd *cobra.Command) {
+func applyReason(cmd *cobra.Command, reason *string) {
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if g.reason != "" {
-			cmd.SetContext(naming.WithReason(cmd.Context(), g.reason))
+		if *reason != "" {
+			cmd.SetContext(naming.WithReason(cmd.Context(), *reason))
 		}
 		return run(cmd, args)
 	}
@@ -58,7 +59,7 @@ func rowOf(e naming.Entry) nameRow {
 
 func (r nameRow) cells() []any { return []any{r.Name, r.URI, tagList(r.Tags)} }
 
-func newNSList(g *globals) *cobra.Command {
+func newNSList(e *env.Env) *cobra.Command {
 	var q naming.Query
 	var revision uint64
 	cmd := &cobra.Command{
@@ -70,12 +71,12 @@ list is cut short, the exit code is not 0.`,
   pyro-cluster ns list --prefix shop.
   pyro-cluster ns list --revision 1042
   pyro-cluster ns list --regex '.*\.stock$' -o json`,
-		Args: cobra.MatchAll(exactly(), exclusive("prefix", "regex", "all", "any"), exclusive("revision", "regex"), exclusive("revision", "all", "any")),
+		Args: cobra.MatchAll(env.Exactly(), env.Exclusive("prefix", "regex", "all", "any"), env.Exclusive("revision", "regex"), env.Exclusive("revision", "all", "any")),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if cmd.Flags().Changed("revision") {
-				return g.listAt(cmd, revision, q.Prefix)
+				return listAt(e, cmd, revision, q.Prefix)
 			}
-			return g.list(cmd, q)
+			return list(e, cmd, q)
 		},
 	}
 	cmd.Flags().Uint64Var(&revision, "revision", 0, "list the names as they were at this revision `number` (see \"ns history\")")
@@ -84,15 +85,15 @@ list is cut short, the exit code is not 0.`,
 	return cmd
 }
 
-func newNSYPLookup(g *globals) *cobra.Command {
+func newNSYPLookup(e *env.Env) *cobra.Command {
 	var q naming.Query
 	cmd := &cobra.Command{
 		Use:   "yplookup --all|--any TAG,...",
 		Short: "List names by their tags (yellow pages)",
 		Example: `  pyro-cluster ns yplookup --all printer,floor:3
   pyro-cluster ns yplookup --any printer,plotter`,
-		Args: cobra.MatchAll(exactly(), oneOf("all", "any")),
-		RunE: func(cmd *cobra.Command, _ []string) error { return g.list(cmd, q) },
+		Args: cobra.MatchAll(env.Exactly(), env.OneOf("all", "any")),
+		RunE: func(cmd *cobra.Command, _ []string) error { return list(e, cmd, q) },
 	}
 	addTagFlags(cmd, &q)
 	return cmd
@@ -109,40 +110,40 @@ func addTagFlags(cmd *cobra.Command, q *naming.Query) {
 }
 
 // list prints the names that q selects, sorted.
-func (g *globals) list(cmd *cobra.Command, q naming.Query) error {
-	return g.withClient(cmd, func(ctx context.Context, c *naming.Client) error {
+func list(e *env.Env, cmd *cobra.Command, q naming.Query) error {
+	return e.WithClient(cmd, func(ctx context.Context, c *naming.Client) error {
 		groups, err := c.Groups(ctx, q.Prefix)
 		if err != nil {
 			return err
 		}
 		entries := c.Entries(cmd.Context(), q) // each page has a --timeout of its own
-		rowOf := func(e naming.Entry) listRow { return listRowOf(e, groups) }
-		return printEntries(g, cmd.OutOrStdout(), entries, rowOf, "NAME", "KIND", "URI", "TAGS")
+		rowOf := func(entry naming.Entry) listRow { return listRowOf(entry, groups) }
+		return printEntries(e, cmd.OutOrStdout(), entries, rowOf, "NAME", "KIND", "URI", "TAGS")
 	})
 }
 
-func newNSLookup(g *globals) *cobra.Command {
+func newNSLookup(e *env.Env) *cobra.Command {
 	consistency := "linearizable"
 	cmd := &cobra.Command{
 		Use:   "lookup NAME",
 		Short: "Print the URI of a name, or of one live member if the name is a group",
 		Example: `  pyro-cluster ns lookup bank
   pyro-cluster ns lookup bank -o json`,
-		Args: exactly("NAME"),
+		Args: env.Exactly("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			kind, err := parseConsistency(consistency)
 			if err != nil {
 				return err
 			}
-			return g.withClient(cmd, func(ctx context.Context, c *naming.Client) error {
+			return e.WithClient(cmd, func(ctx context.Context, c *naming.Client) error {
 				if cmd.Flags().Changed("consistency") { // else the node decides
 					ctx = naming.WithConsistency(ctx, kind)
 				}
-				e, err := c.Lookup(ctx, args[0])
+				entry, err := c.Lookup(ctx, args[0])
 				if err != nil {
 					return err
 				}
-				return g.print(cmd.OutOrStdout(), rowOf(e), func(w io.Writer) { fmt.Fprintln(w, e.URI) })
+				return e.Print(cmd.OutOrStdout(), rowOf(entry), func(w io.Writer) { fmt.Fprintln(w, entry.URI) })
 			})
 		},
 	}
@@ -155,12 +156,12 @@ const consistencyUsage = "read consistency `level`, which sets how fresh the ans
 func parseConsistency(s string) (naming.Consistency, error) {
 	c, err := naming.ParseConsistency(s)
 	if err != nil {
-		return c, usageError(fmt.Errorf("consistency %q", s), "give linearizable, lease, age=500ms or revision=42")
+		return c, env.UsageError(fmt.Errorf("consistency %q", s), "give linearizable, lease, age=500ms or revision=42")
 	}
 	return c, nil
 }
 
-func newNSRegister(g *globals) *cobra.Command {
+func newNSRegister(e *env.Env) *cobra.Command {
 	var tags []string
 	var force bool
 	var from string
@@ -179,20 +180,20 @@ With --lease, the command runs until you stop it, and then removes the name.  If
   pyro-cluster ns register bank PYRO:bank@db1.example.org:7000 --lease 10s &
   pyro-cluster ns register --from names.txt`,
 		Args: func(cmd *cobra.Command, args []string) error {
-			if err := exclusive("lease", "from")(cmd, args); err != nil {
+			if err := env.Exclusive("lease", "from")(cmd, args); err != nil {
 				return err
 			}
 			if cmd.Flags().Changed("from") {
-				return exactly()(cmd, args)
+				return env.Exactly()(cmd, args)
 			}
-			return exactly("NAME", "URI")(cmd, args)
+			return env.Exactly("NAME", "URI")(cmd, args)
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			opts := naming.RegisterOptions{Safe: !force, Tags: tags}
 			if cmd.Flags().Changed("from") {
-				return importer{g, opts}.registerFrom(cmd, from)
+				return importer{e, opts}.registerFrom(cmd, from)
 			}
-			return g.register(cmd, args[0], args[1], ttl, opts)
+			return register(e, cmd, args[0], args[1], ttl, opts)
 		},
 	}
 	addLeaseFlag(cmd, &ttl)
@@ -202,42 +203,21 @@ With --lease, the command runs until you stop it, and then removes the name.  If
 	return cmd
 }
 
-func (g *globals) register(cmd *cobra.Command, name, address string, ttl time.Duration, opts naming.RegisterOptions) error {
-	uri, err := parseURI(address)
+func register(e *env.Env, cmd *cobra.Command, name, address string, ttl time.Duration, opts naming.RegisterOptions) error {
+	uri, err := env.ParseURI(address)
 	if err != nil {
 		return err
 	}
-	return g.withLease(cmd, ttl, func(ctx context.Context, c *naming.Client, l *naming.Lease) error {
+	return withLease(e, cmd, ttl, func(ctx context.Context, c *naming.Client, l *naming.Lease) error {
 		opts.Lease = l
 		return c.Register(ctx, name, uri, opts)
 	}, func() error {
 		row := nameRow{name, uri.String(), append([]string{}, opts.Tags...)}
-		return g.print(cmd.OutOrStdout(), row, func(w io.Writer) { fmt.Fprintf(w, "registered %s\n", name) })
+		return e.Print(cmd.OutOrStdout(), row, func(w io.Writer) { fmt.Fprintf(w, "registered %s\n", name) })
 	})
 }
 
-// parseURI parses a URI as people type it.  It rejects several locations, which Python programs
-// could not use.
-func parseURI(s string) (python.URI, error) {
-	ref, err := python.ParseReference(s)
-	if err != nil {
-		return python.URI{}, usageError(badReference(s, err), "give a URI such as PYRO:object@host:port")
-	}
-	if len(ref.Locations) > 1 {
-		return python.URI{}, usageError(fmt.Errorf("%s has several locations", s), `register one of them, or make a group with "pyro-cluster ns join"`)
-	}
-	return ref.URIs()[0], nil
-}
-
-// badReference describes an invalid object reference, without the name of Pyro's exception class.
-func badReference(s string, err error) error {
-	if e, ok := errors.AsType[*python.Exception](err); ok {
-		err = errors.New(e.Text())
-	}
-	return fmt.Errorf("%q: %w", s, err)
-}
-
-func newNSRemove(g *globals) *cobra.Command {
+func newNSRemove(e *env.Env) *cobra.Command {
 	var q naming.Query
 	var yes bool
 	cmd := &cobra.Command{
@@ -245,18 +225,18 @@ func newNSRemove(g *globals) *cobra.Command {
 		Short: "Remove names",
 		Example: `  pyro-cluster ns remove bank
   pyro-cluster ns remove --prefix test. --yes`,
-		Args: exclusive("prefix", "regex"), // how many arguments depends on the flags
+		Args: env.Exclusive("prefix", "regex"), // how many arguments depends on the flags
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if q.Prefix == "" && q.Regex == "" {
-				if err := exactly("NAME")(cmd, args); err != nil {
+				if err := env.Exactly("NAME")(cmd, args); err != nil {
 					return err
 				}
-				return remover{g, cmd}.removeName(args[0])
+				return remover{e, cmd}.removeName(args[0])
 			}
-			if err := exactly()(cmd, args); err != nil {
+			if err := env.Exactly()(cmd, args); err != nil {
 				return err
 			}
-			return remover{g, cmd}.removeMatching(q, yes)
+			return remover{e, cmd}.removeMatching(q, yes)
 		},
 	}
 	addPatternFlags(cmd, &q)
@@ -266,22 +246,22 @@ func newNSRemove(g *globals) *cobra.Command {
 
 // remover is one run of "ns remove".
 type remover struct {
-	g   *globals
+	env *env.Env
 	cmd *cobra.Command
 }
 
 func (rm remover) removeName(name string) error {
-	return rm.g.withClient(rm.cmd, func(ctx context.Context, c *naming.Client) error {
+	return rm.env.WithClient(rm.cmd, func(ctx context.Context, c *naming.Client) error {
 		removed, err := c.Remove(ctx, name)
 		if err != nil {
 			return err
 		}
 		if !removed {
 			if isReplicated(ctx, c, name) {
-				return &failure{exitNotFound, fmt.Errorf("%s is a replicated object, and no registered name", name),
-					fmt.Sprintf(`"pyro-cluster replicate end %s" ends it, and deletes its saved state`, display.ShellWord(name))}
+				return env.Fail(env.ExitNotFound, fmt.Errorf("%s is a replicated object, and no registered name", name),
+					fmt.Sprintf(`"pyro-cluster replicate end %s" ends it, and deletes its saved state`, display.ShellWord(name)))
 			}
-			return &failure{exitNotFound, fmt.Errorf("unknown name: %s", name), `see "pyro-cluster ns list"`}
+			return env.Fail(env.ExitNotFound, fmt.Errorf("unknown name: %s", name), `see "pyro-cluster ns list"`)
 		}
 		return rm.printRemoved(1)
 	})
@@ -301,7 +281,7 @@ func (rm remover) printRemoved(n int) error {
 	value := struct {
 		Removed int `json:"removed"`
 	}{n}
-	return rm.g.print(rm.cmd.OutOrStdout(), value, func(w io.Writer) { fmt.Fprintf(w, "removed %s\n", display.Count(n, "name")) })
+	return rm.env.Print(rm.cmd.OutOrStdout(), value, func(w io.Writer) { fmt.Fprintf(w, "removed %s\n", display.Count(n, "name")) })
 }
 
 func (rm remover) removeMatching(q naming.Query, yes bool) error {
@@ -310,7 +290,7 @@ func (rm remover) removeMatching(q naming.Query, yes bool) error {
 			return err
 		}
 	}
-	return rm.g.withClient(rm.cmd, func(ctx context.Context, c *naming.Client) error {
+	return rm.env.WithClient(rm.cmd, func(ctx context.Context, c *naming.Client) error {
 		n, err := c.RemoveAll(ctx, q)
 		if err != nil {
 			return err
@@ -323,7 +303,7 @@ func (rm remover) removeMatching(q naming.Query, yes bool) error {
 // against --timeout.
 func (rm remover) confirmRemoval(q naming.Query) error {
 	found, hidden := 0, false
-	err := rm.g.withClient(rm.cmd, func(ctx context.Context, c *naming.Client) error {
+	err := rm.env.WithClient(rm.cmd, func(ctx context.Context, c *naming.Client) error {
 		for e, err := range c.Entries(ctx, q) {
 			if err != nil {
 				return err
@@ -354,7 +334,7 @@ func (rm remover) confirmRemoval(q naming.Query) error {
 	case "y", "yes":
 		return nil
 	}
-	return &failure{exitFailed, errors.New("nothing removed"), "answer y, or give --yes"}
+	return env.Fail(env.ExitFailed, errors.New("nothing removed"), "answer y, or give --yes")
 }
 
 // mayRemoveUnseen reports whether the ACL lets this client remove all that q selects, but not list it.
@@ -371,7 +351,7 @@ func mayRemoveUnseen(ctx context.Context, c *naming.Client, q naming.Query) (boo
 	return mayRemove, err
 }
 
-func newNSSetMetadata(g *globals) *cobra.Command {
+func newNSSetMetadata(e *env.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "set-metadata NAME [TAG...]",
 		Short: "Replace the tags of a name, or clear them if none are given",
@@ -379,12 +359,12 @@ func newNSSetMetadata(g *globals) *cobra.Command {
   pyro-cluster ns set-metadata bank`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return usageError(errors.New("got 0 arguments, want NAME [TAG...]"), seeHelp(cmd))
+				return env.UsageError(errors.New("got 0 arguments, want NAME [TAG...]"), env.SeeHelp(cmd))
 			}
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return g.withClient(cmd, func(ctx context.Context, c *naming.Client) error {
+			return e.WithClient(cmd, func(ctx context.Context, c *naming.Client) error {
 				name, tags := args[0], slices.Compact(slices.Sorted(slices.Values(args[1:])))
 				if err := c.SetTags(ctx, name, tags); err != nil {
 					return err
@@ -393,13 +373,13 @@ func newNSSetMetadata(g *globals) *cobra.Command {
 					Name string   `json:"name"`
 					Tags []string `json:"tags"`
 				}{name, append([]string{}, tags...)}
-				return g.print(cmd.OutOrStdout(), value, func(w io.Writer) { fmt.Fprintf(w, "%s has %s\n", name, display.Count(len(tags), "tag")) })
+				return e.Print(cmd.OutOrStdout(), value, func(w io.Writer) { fmt.Fprintf(w, "%s has %s\n", name, display.Count(len(tags), "tag")) })
 			})
 		},
 	}
 }
 
-func newNSPing(g *globals) *cobra.Command {
+func newNSPing(e *env.Env) *cobra.Command {
 	var wait time.Duration
 	cmd := &cobra.Command{
 		Use:   "ping",
@@ -407,12 +387,12 @@ func newNSPing(g *globals) *cobra.Command {
 		Long:  "ping does a linearizable read, which needs a leader and a quorum.  With --wait, it retries until the read succeeds.",
 		Example: `  pyro-cluster ns ping
   pyro-cluster ns ping --wait 30s --ns n1:9090,n2:9090,n3:9090`,
-		Args: exactly(),
+		Args: env.Exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := g.ping(cmd, wait); err != nil {
+			if err := ping(e, cmd, wait); err != nil {
 				return err
 			}
-			return g.print(cmd.OutOrStdout(), map[string]bool{"ok": true}, func(w io.Writer) { fmt.Fprintln(w, "ok") })
+			return e.Print(cmd.OutOrStdout(), map[string]bool{"ok": true}, func(w io.Writer) { fmt.Fprintln(w, "ok") })
 		},
 	}
 	cmd.Flags().DurationVar(&wait, "wait", 0, "how long to keep trying; 0 means a single attempt, limited by --timeout")
@@ -420,10 +400,10 @@ func newNSPing(g *globals) *cobra.Command {
 }
 
 // ping asks until there is an answer or wait is over.
-func (g *globals) ping(cmd *cobra.Command, wait time.Duration) error {
+func ping(e *env.Env, cmd *cobra.Command, wait time.Duration) error {
 	deadline := time.Now().Add(wait)
 	for {
-		err := g.withClient(cmd, func(ctx context.Context, c *naming.Client) error {
+		err := e.WithClient(cmd, func(ctx context.Context, c *naming.Client) error {
 			if wait > 0 {
 				var cancel context.CancelFunc
 				ctx, cancel = context.WithDeadline(ctx, deadline)
@@ -431,7 +411,7 @@ func (g *globals) ping(cmd *cobra.Command, wait time.Duration) error {
 			}
 			return c.Ping(ctx)
 		})
-		if code, _ := classify(err); err == nil || code != exitUnreachable || !time.Now().Before(deadline) {
+		if code, _ := env.Classify(err); err == nil || code != env.ExitUnreachable || !time.Now().Before(deadline) {
 			return err
 		}
 		select {
@@ -442,7 +422,7 @@ func (g *globals) ping(cmd *cobra.Command, wait time.Duration) error {
 	}
 }
 
-func newNSJoin(g *globals) *cobra.Command {
+func newNSJoin(e *env.Env) *cobra.Command {
 	var opts naming.JoinOptions
 	var ttl time.Duration
 	style := "all"
@@ -459,22 +439,22 @@ already running and declares contracts for its methods.`,
 		Example: `  pyro-cluster ns join bank PYRO:bank@db1.example.org:7000 --member db1
   pyro-cluster ns join bank PYRO:bank@db2.example.org:7000 --member db2 --zone east
   pyro-cluster ns join bank PYRO:bank@db3.example.org:7000 --lease 10s &`,
-		Args: exactly("GROUP", "URI"),
+		Args: env.Exactly("GROUP", "URI"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			uri, err := parseURI(args[1])
+			uri, err := env.ParseURI(args[1])
 			if err != nil {
 				return err
 			}
 			opts.Primary = style == "primary"
-			opts.Contract = g.promises(cmd.Context(), uri, warnings(cmd))
+			opts.Contract = promises(cmd.Context(), e, uri, warnings(cmd))
 			var member string
-			return g.withLease(cmd, ttl, func(ctx context.Context, c *naming.Client, l *naming.Lease) error {
+			return withLease(e, cmd, ttl, func(ctx context.Context, c *naming.Client, l *naming.Lease) error {
 				opts.Lease = l
 				member, err = c.Join(ctx, args[0], uri, opts)
 				return err
 			}, func() error {
 				value := map[string]string{"group": args[0], "member": member}
-				return g.print(cmd.OutOrStdout(), value, func(w io.Writer) { fmt.Fprintln(w, member) })
+				return e.Print(cmd.OutOrStdout(), value, func(w io.Writer) { fmt.Fprintln(w, member) })
 			})
 		},
 	}
@@ -483,14 +463,14 @@ already running and declares contracts for its methods.`,
 	cmd.Flags().StringVar(&opts.Zone, "zone", "", "`zone` in which the server runs")
 	cmd.Flags().IntVar(&opts.Weight, "weight", 1, "the member's share of the calls, relative to the other members")
 	cmd.Flags().BoolVar(&opts.NewContract, "new-contract", false, "replace the group's contracts with this server's contracts")
-	cmd.Flags().Var(&enum{&style, []string{"all", "primary"}}, "style", "which members get calls: all of them, or only the primary (active/standby); see docs/stock-replicas.md")
+	cmd.Flags().Var(env.Choice(&style, "all", "primary"), "style", "which members get calls: all of them, or only the primary (active/standby); see docs/stock-replicas.md")
 	return cmd
 }
 
 // promises returns the contracts of a server's methods, or nil if it is unreachable or declares none.
 // It warns if the server runs, but does not admit this command.
-func (g *globals) promises(ctx context.Context, uri python.URI, log *slog.Logger) map[string]expose.Contract {
-	opts, err := g.objectProxy()
+func promises(ctx context.Context, e *env.Env, uri python.URI, log *slog.Logger) map[string]expose.Contract {
+	opts, err := e.ObjectProxy()
 	if err != nil || uri.Protocol != python.ProtocolObject {
 		return nil
 	}

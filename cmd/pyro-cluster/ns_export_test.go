@@ -10,6 +10,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -43,10 +44,10 @@ func TestExportAndImport(t *testing.T) {
 	// What is there stays, and the import can be repeated.
 	must(t, "ns", "register", "till", "PYRO:other@localhost:7001", "--force", "--ns", other)
 	r := cliInput(t, exported, "ns", "import", "-", "--ns", other)
-	if r.code != exitFailed || !strings.Contains(r.stdout, "1 more") || !strings.Contains(r.stderr, "till is registered as PYRO:other@") {
+	if r.code != env.ExitFailed || !strings.Contains(r.stdout, "1 more") || !strings.Contains(r.stderr, "till is registered as PYRO:other@") {
 		t.Errorf("repeated: exit %d, %s%s", r.code, r.stdout, r.stderr)
 	}
-	if r := cliInput(t, exported, "ns", "import", "-", "--force", "--ns", other); r.code != exitOK {
+	if r := cliInput(t, exported, "ns", "import", "-", "--force", "--ns", other); r.code != env.ExitOK {
 		t.Errorf("with --force: exit %d, %s", r.code, r.stderr)
 	}
 	if got := must(t, "ns", "export", "--ns", other); got != want {
@@ -78,7 +79,7 @@ func TestImportErrors(t *testing.T) {
 		`{"name":"a","uri":"PYRO:a@h:1"}` + "\nnames": "line 2: ",
 		`{"uri":"PYRO:a@h:1"}`:                        "line 1: want a name",
 	} {
-		if r := cliInput(t, input, "ns", "import", "-"); r.code != exitFailed || !strings.Contains(r.stderr, says) {
+		if r := cliInput(t, input, "ns", "import", "-"); r.code != env.ExitFailed || !strings.Contains(r.stderr, says) {
 			t.Errorf("%q: exit %d, %s", input, r.code, r.stderr)
 		}
 	}
@@ -121,10 +122,10 @@ func TestImportIntoExistingGroups(t *testing.T) {
 		input string
 		code  int
 	}{
-		{before, exitOK},
-		{`{"name":"bank","tags":["prod","prod"]}`, exitOK},
-		{`{"name":"pair","members":[{"uri":"` + active.String() + `"}]}`, exitFailed},
-		{`{"name":"old","uri":"PYRO:a@localhost:9","tags":["group:bank:primary"]} {"name":"bank","tags":["test"]}`, exitFailed},
+		{before, env.ExitOK},
+		{`{"name":"bank","tags":["prod","prod"]}`, env.ExitOK},
+		{`{"name":"pair","members":[{"uri":"` + active.String() + `"}]}`, env.ExitFailed},
+		{`{"name":"old","uri":"PYRO:a@localhost:9","tags":["group:bank:primary"]} {"name":"bank","tags":["test"]}`, env.ExitFailed},
 	} {
 		r := cliInput(t, tt.input, "ns", "import", "-", "--ns", ns)
 		if after := must(t, "ns", "export", "--ns", ns); r.code != tt.code || after != before {
@@ -136,14 +137,14 @@ func TestImportIntoExistingGroups(t *testing.T) {
 func TestImportVerdictIgnoresOrderOfMembers(t *testing.T) {
 	t.Parallel()
 	_, ns := startNode(t, t.TempDir())
-	for tags, want := range map[string]int{`[]`: exitOK, `["prod"]`: exitFailed} {
+	for tags, want := range map[string]int{`[]`: env.ExitOK, `["prod"]`: env.ExitFailed} {
 		line := `{"name":"g","tags":` + tags + `,"members":[{"member":"a","uri":"PYRO:a@localhost:1"},{"member":"b","uri":"PYRO:b@localhost:1"}]}`
 		for _, gone := range []string{"a", "b"} {
 			cliInput(t, line, "ns", "import", "-", "--ns", ns)
 			must(t, "ns", "leave", "g", gone, "--ns", ns)
 			r := cliInput(t, line, "ns", "import", "-", "--ns", ns)
 			isBack := strings.Contains(must(t, "ns", "export", "--ns", ns), "PYRO:"+gone)
-			if r.code != want || isBack != (want == exitOK) {
+			if r.code != want || isBack != (want == env.ExitOK) {
 				t.Errorf("tags %s, without %s: got %+v, and the member is back: %t", tags, gone, r, isBack)
 			}
 			must(t, "ns", "remove", "g", "--ns", ns)
@@ -163,7 +164,7 @@ func TestImportAfterServersWithLeases(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	uri, _ := parseURI("PYRO:a@localhost:1")
+	uri, _ := env.ParseURI("PYRO:a@localhost:1")
 	if _, err := c.Join(t.Context(), "shop", uri, naming.JoinOptions{Lease: lease}); err != nil {
 		t.Fatal(err)
 	}
@@ -171,7 +172,7 @@ func TestImportAfterServersWithLeases(t *testing.T) {
 	const line = `{"name":"shop","tags":["contract:old","prod"],"members":[{"member":"static","uri":"PYRO:a@localhost:2"}]}`
 	r := cliInput(t, line, "ns", "import", "-", "--ns", ns)
 	got := must(t, "ns", "export", "--ns", ns)
-	if r.code != exitOK || !strings.Contains(got, `["contract:new","prod"]`) || !strings.Contains(got, "static") {
+	if r.code != env.ExitOK || !strings.Contains(got, `["contract:new","prod"]`) || !strings.Contains(got, "static") {
 		t.Errorf("exit %d, %s, and left %s", r.code, r.stderr, got)
 	}
 }
@@ -205,7 +206,7 @@ func TestImportKeepsActiveMember(t *testing.T) {
 	}
 	exported := must(t, "ns", "export", "--ns", from)
 	for range 2 {
-		if r := cliInput(t, exported, "ns", "import", "-", "--ns", to); r.code != exitOK {
+		if r := cliInput(t, exported, "ns", "import", "-", "--ns", to); r.code != env.ExitOK {
 			t.Fatalf("import: %+v", r)
 		}
 	}
@@ -226,7 +227,7 @@ func TestForcedImportKeepsLastLineOfName(t *testing.T) {
 {"name":"spare","uri":"PYRO:first@localhost:1","tags":["group:g:primary"]}
 {"name":"spare","uri":"PYRO:last@localhost:1","tags":[]}
 `
-	if r := cliInput(t, lines, "ns", "import", "-", "--force", "--ns", ns); r.code != exitOK {
+	if r := cliInput(t, lines, "ns", "import", "-", "--force", "--ns", ns); r.code != env.ExitOK {
 		t.Fatalf("import: %+v", r)
 	}
 	if got := must(t, "ns", "lookup", "spare", "--ns", ns); !strings.Contains(got, "PYRO:last@") {

@@ -15,6 +15,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/textfile"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -23,7 +24,7 @@ const stdinName = "-"
 
 // importer registers the names that a file lists, for "ns register --from".
 type importer struct {
-	g    *globals
+	env  *env.Env
 	opts naming.RegisterOptions // applied to every name
 }
 
@@ -34,17 +35,17 @@ func (im importer) registerFrom(cmd *cobra.Command, path string) error {
 	if path != stdinName {
 		f, err := os.Open(path)
 		if err != nil {
-			return usageError(err, "name a file with lines of NAME URI [TAG...]")
+			return env.UsageError(err, "name a file with lines of NAME URI [TAG...]")
 		}
 		defer f.Close()
 		in = f
 	}
-	_, cancel, err := im.g.context(cmd) // only validates --timeout; each name has its own deadline
+	_, cancel, err := im.env.Context(cmd) // only validates --timeout; each name has its own deadline
 	if err != nil {
 		return err
 	}
 	cancel()
-	c, err := im.g.client()
+	c, err := im.env.Client()
 	if err != nil {
 		return err
 	}
@@ -73,18 +74,18 @@ func (im importer) registerFrom(cmd *cobra.Command, path string) error {
 			continue
 		}
 		if l.last { // the error names the line
-			return &failure{exitFailed, err, "write NAME URI [TAG...]"}
+			return env.Fail(env.ExitFailed, err, "write NAME URI [TAG...]")
 		}
-		code, hint := classify(err)
+		code, hint := env.Classify(err)
 		err = fmt.Errorf("line %d: %w", l.number, err)
-		if code == exitUnreachable || cmd.Context().Err() != nil {
-			return &failure{code, err, hint}
+		if code == env.ExitUnreachable || cmd.Context().Err() != nil {
+			return env.Fail(code, err, hint)
 		}
-		printError(cmd.ErrOrStderr(), fmt.Errorf("%s: %w", strings.TrimPrefix(cmd.CommandPath(), cmd.Root().Name()+" "), err))
+		env.PrintError(cmd.ErrOrStderr(), fmt.Errorf("%s: %w", strings.TrimPrefix(cmd.CommandPath(), cmd.Root().Name()+" "), err))
 		refused++
 	}
 	if refused > 0 {
-		return &failure{exitFailed, fmt.Errorf("%s not registered", display.Count(refused, "name")), "see the lines above"}
+		return env.Fail(env.ExitFailed, fmt.Errorf("%s not registered", display.Count(refused, "name")), "see the lines above")
 	}
 	return nil
 }
@@ -207,15 +208,15 @@ func parseLine(line string, tags []string) (*nameRow, error) {
 		}
 		switch {
 		case word[0] == '#':
-			return nil, usageError(fmt.Errorf("%.100q may be a tag or a comment", word), `write a space after the # of a comment, or give the tag with --tag`)
+			return nil, env.UsageError(fmt.Errorf("%.100q may be a tag or a comment", word), `write a space after the # of a comment, or give the tag with --tag`)
 		case word[0] == '"', strings.HasSuffix(word, ","):
-			return nil, usageError(fmt.Errorf("%.100q has a quote or a comma that would become part of it", word), "write NAME URI [TAG...], separated by spaces")
+			return nil, env.UsageError(fmt.Errorf("%.100q has a quote or a comma that would become part of it", word), "write NAME URI [TAG...], separated by spaces")
 		}
 	}
 	if len(words) == 1 {
-		return nil, usageError(fmt.Errorf("%.100q has no URI", line), "write NAME URI [TAG...]")
+		return nil, env.UsageError(fmt.Errorf("%.100q has no URI", line), "write NAME URI [TAG...]")
 	}
-	uri, err := parseURI(words[1])
+	uri, err := env.ParseURI(words[1])
 	if err != nil {
 		return nil, err
 	}
@@ -224,22 +225,22 @@ func parseLine(line string, tags []string) (*nameRow, error) {
 
 func (im importer) registerRow(ctx context.Context, c *naming.Client, r *nameRow) error {
 	opts := im.opts
-	uri, err := parseURI(r.URI)
+	uri, err := env.ParseURI(r.URI)
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, im.g.timeout)
+	ctx, cancel := context.WithTimeout(ctx, im.env.Timeout)
 	defer cancel()
 	opts.Tags = r.Tags
 	if err := c.Register(ctx, r.Name, uri, opts); err != nil {
-		return namingError(err, im.g.nodes)
+		return env.NamingError(err, im.env.Nodes)
 	}
 	return nil
 }
 
 // printRegistered prints a line for one name of many.
 func (im importer) printRegistered(w io.Writer, r nameRow) error {
-	if im.g.output == "json" {
+	if im.env.IsJSON() {
 		return json.NewEncoder(w).Encode(r)
 	}
 	_, err := fmt.Fprintf(w, "registered %s\n", r.Name)

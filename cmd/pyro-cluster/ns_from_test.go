@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 )
 
 // TestLineRepeatsName checks that a line has each name once, since it would otherwise wait for itself.
@@ -25,7 +27,7 @@ func TestRegisterFromIdleInputIsInterrupted(t *testing.T) {
 	defer feed.Close()
 	ended := make(chan error, 1)
 	go func() {
-		ended <- run(ctx, environment{}, []string{"ns", "register", "--from", "-", "--ns", "127.0.0.1:1"}, in, io.Discard, io.Discard)
+		ended <- run(ctx, env.Machine{}, []string{"ns", "register", "--from", "-", "--ns", "127.0.0.1:1"}, in, io.Discard, io.Discard)
 	}()
 	io.WriteString(feed, "# This write returns when the command reads.\n")
 	interrupt()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/client/servertoken"
 )
 
@@ -38,10 +39,10 @@ func TestJoinHidesSecret(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	g := &globals{secure: security{secretFile: filepath.Join(t.TempDir(), "secret")}}
-	writeFile(t, g.secure.secretFile, secret)
+	e := &env.Env{Security: env.Security{SecretFile: filepath.Join(t.TempDir(), "secret")}}
+	writeFile(t, e.Security.SecretFile, secret)
 	for range 10 { // an attempt may time out on a busy machine
-		if g.promises(t.Context(), uri, slog.New(slog.DiscardHandler))["total"] == expose.ReadOnly {
+		if promises(t.Context(), e, uri, slog.New(slog.DiscardHandler))["total"] == expose.ReadOnly {
 			return
 		}
 	}
@@ -59,7 +60,7 @@ func TestJoinWarnsOfRefusal(t *testing.T) {
 	var logged strings.Builder
 	log := slog.New(slog.NewTextHandler(&logged, nil))
 	for range 10 { // an attempt may time out on a busy machine
-		new(globals).promises(t.Context(), d.URI("till"), log)
+		promises(t.Context(), new(env.Env), d.URI("till"), log)
 		if strings.Contains(logged.String(), "wrong password") {
 			return
 		}

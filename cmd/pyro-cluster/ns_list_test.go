@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -32,7 +33,7 @@ func TestPrintEntriesAsJSON(t *testing.T) {
 			rows = append(rows, rowOf(e))
 		}
 		var got, want strings.Builder
-		err := errors.Join(printEntries(&globals{output: "json"}, &got, someEntries(n, nil), rowOf), printJSON(&want, rows))
+		err := errors.Join(printEntries(&env.Env{Output: "json"}, &got, someEntries(n, nil), rowOf), env.PrintJSON(&want, rows))
 		if err != nil || got.String() != want.String() {
 			t.Errorf("%d names: got %q, %v, want %q", n, &got, err, &want)
 		}
@@ -45,7 +46,7 @@ func TestPrintEntriesBreaksOff(t *testing.T) {
 	broken := errors.New("broken")
 	for _, format := range []string{"table", "json"} {
 		var out strings.Builder
-		err := printEntries(&globals{output: format}, &out, someEntries(alignedRows+1, broken), rowOf, "NAME", "URI", "TAGS")
+		err := printEntries(&env.Env{Output: format}, &out, someEntries(alignedRows+1, broken), rowOf, "NAME", "URI", "TAGS")
 		if got := out.String(); !errors.Is(err, broken) || !strings.Contains(got, "<n>1000") || strings.HasSuffix(got, "\n]\n") {
 			t.Errorf("%s: got %d bytes, %v, want names without an end, and the error", format, len(got), err)
 		}

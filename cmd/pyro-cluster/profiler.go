@@ -6,6 +6,8 @@ import (
 	"net/http/pprof"
 	"os"
 	"strings"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 )
 
 // profiler returns the handler for /debug/pprof/.
@@ -25,9 +27,9 @@ func serveCommandLine(w http.ResponseWriter, _ *http.Request) {
 	for i, arg := range os.Args {
 		args[i] = arg
 		if value, ok := strings.CutPrefix(arg, "--otlp="); ok {
-			args[i] = "--otlp=" + redactURL(value)
+			args[i] = "--otlp=" + env.RedactURL(value)
 		} else if i > 0 && os.Args[i-1] == "--otlp" {
-			args[i] = redactURL(arg)
+			args[i] = env.RedactURL(arg)
 		}
 	}
 	w.Header().Set("X-Content-Type-Options", "nosniff")

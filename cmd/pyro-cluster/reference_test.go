@@ -13,6 +13,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 )
 
 var update = flag.Bool("update", false, "write docs/commands.md")
@@ -61,7 +63,7 @@ func TestHelpAsMarkdown(t *testing.T) {
 // referencePage returns the Markdown of all commands.  The empty environment keeps the machine's settings
 // out of it.
 func referencePage() string {
-	root := newRoot(environment{})
+	root := newRoot(newEnv(env.Machine{}))
 	root.InitDefaultCompletionCmd()
 	groups := topLevelGroups(root)
 
@@ -83,7 +85,7 @@ func topLevelGroups(root *cobra.Command) (groups []commandGroup) {
 	for _, cmd := range availableBelow(root) {
 		names = append(names, cmd.Name())
 	}
-	sections := new(globals).addCommands(&cobra.Command{})
+	sections := addCommands(new(env.Env), &cobra.Command{})
 	for _, s := range inSections(names, sections, "Others") {
 		group := commandGroup{title: s.title}
 		for _, name := range s.names {
@@ -184,8 +186,8 @@ func writeCommand(page *strings.Builder, cmd *cobra.Command) {
 func writeFlagsOf(page *strings.Builder, cmd *cobra.Command) {
 	if flagSections[commandWords(cmd)] != nil {
 		for _, s := range flagsOf(cmd) {
-			fmt.Fprintf(page, "\n**%s**\n", inlineMarkdown(s.Title))
-			writeFlagTable(page, cmd, s.Flags)
+			fmt.Fprintf(page, "\n**%s**\n", inlineMarkdown(s.title))
+			writeFlagTable(page, cmd, s.flags)
 		}
 		return
 	}
@@ -197,7 +199,7 @@ func writeFlagsOf(page *strings.Builder, cmd *cobra.Command) {
 
 	var taken, lacking []string
 	for _, f := range visibleFlags(cmd.Root().PersistentFlags()) {
-		if noted(cmd, foreignNote, f.Name) {
+		if !env.Applies(cmd, f.Name) {
 			lacking = append(lacking, "`--"+f.Name+"`")
 		} else {
 			taken = append(taken, "`--"+f.Name+"`")
@@ -220,7 +222,7 @@ func writeFlagTable(page *strings.Builder, cmd *cobra.Command, flags []*pflag.Fl
 	if len(flags) == 0 {
 		return
 	}
-	withVariables := !cmd.HasParent() || isServer(cmd)
+	withVariables := !cmd.HasParent() || env.IsServer(cmd)
 	page.WriteString("\n| flag | default | meaning |\n|---|---|---|\n")
 	for _, f := range flags {
 		value, usage := pflag.UnquoteUsage(f)
@@ -229,8 +231,8 @@ func writeFlagTable(page *strings.Builder, cmd *cobra.Command, flags []*pflag.Fl
 			name = "-" + f.Shorthand + ", " + name
 		}
 		name = codeInTable(name)
-		if withVariables && settable(cmd, f.Name) {
-			name += "<br>`" + variable(cmd, f.Name) + "`"
+		if withVariables && env.Settable(cmd, f.Name) {
+			name += "<br>`" + env.Variable(cmd, f.Name) + "`"
 		}
 		fmt.Fprintf(page, "| %s | %s | %s |\n", name, defaultOf(f), tableCell(usage))
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/host"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 	"github.com/pyro-cluster/pyro-cluster/replica"
 	"github.com/pyro-cluster/pyro-cluster/server"
@@ -72,7 +73,7 @@ func (s *site) cli(args ...string) result {
 func (s *site) must(args ...string) string {
 	s.t.Helper()
 	r := s.cli(append(args, "--timeout", deadline.String())...) // the other clusters may starve this one
-	if r.code != exitOK {
+	if r.code != env.ExitOK {
 		s.t.Fatalf("%v: %+v", args, r)
 	}
 	return strings.TrimSpace(r.stdout)

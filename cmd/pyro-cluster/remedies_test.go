@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/tier"
 	"github.com/pyro-cluster/pyro-cluster/server"
@@ -152,7 +153,7 @@ func (s *site) inspect(command string) {
 		args = append(args, "--once")
 	}
 	// Some of these commands exit with 1 to say that what they show is unhealthy.
-	if r := s.cli(args...); r.code > exitFailed || r.stdout == "" {
+	if r := s.cli(args...); r.code > env.ExitFailed || r.stdout == "" {
 		s.t.Errorf("the advised %v: %+v", args, r)
 	}
 }
@@ -186,7 +187,7 @@ func (s *site) tryAdvice(values ...string) result {
 // followAdvice is tryAdvice for a command that must succeed.
 func (s *site) followAdvice(values ...string) {
 	s.t.Helper()
-	if r := s.tryAdvice(values...); r.code != exitOK {
+	if r := s.tryAdvice(values...); r.code != env.ExitOK {
 		s.t.Fatalf("the advised command has failed: %+v", r)
 	}
 }

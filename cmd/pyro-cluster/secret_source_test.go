@@ -9,6 +9,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
@@ -27,7 +28,7 @@ func TestClientsFollowTheSecretFile(t *testing.T) {
 		return p.Ping(t.Context())
 	}
 
-	toNodes, err := (&security{secretFile: own}).client()
+	toNodes, err := (&env.Security{SecretFile: own}).ProxyOptions()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,7 +37,7 @@ func TestClientsFollowTheSecretFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer names.Close()
-	toServers := withoutSecret(toNodes)
+	toServers := env.WithoutSecret(toNodes)
 	if toServers.Handshake != nil || toServers.Credentials != nil {
 		t.Fatal("servers would get the secret")
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testcert"
 )
 
@@ -60,7 +61,7 @@ func TestSecureNode(t *testing.T) {
 		return fmt.Sprint(strings.Contains(must(t, ask(known, "events", "topics")...), "news"))
 	})
 	must(t, ask(known, "events", "pub", "news", "hello")...)
-	if r := sub.wait(); r.code != exitOK {
+	if r := sub.wait(); r.code != env.ExitOK {
 		t.Errorf("sub: exit %d, stderr %q", r.code, r.stderr)
 	}
 
@@ -70,10 +71,10 @@ func TestSecureNode(t *testing.T) {
 		code  int
 		hint  string
 	}{
-		{"plain", ns, exitUnreachable, "rejected: this server requires TLS (SSL): say with --tls-ca whom to trust"},
-		{"no certificate", trust, exitUnreachable, "tls: certificate required: check --tls-ca, --tls-cert and --tls-key"},
-		{"another authority", append(ns, "--tls-ca", theirs.File), exitUnreachable, "unknown authority: check --tls-ca, --tls-cert and --tls-key"},
-		{"no secret", shown, exitRefused, "rejected: access denied: check --secret-file, --tls-cert and --tls-key"},
+		{"plain", ns, env.ExitUnreachable, "rejected: this server requires TLS (SSL): say with --tls-ca whom to trust"},
+		{"no certificate", trust, env.ExitUnreachable, "tls: certificate required: check --tls-ca, --tls-cert and --tls-key"},
+		{"another authority", append(ns, "--tls-ca", theirs.File), env.ExitUnreachable, "unknown authority: check --tls-ca, --tls-cert and --tls-key"},
+		{"no secret", shown, env.ExitRefused, "rejected: access denied: check --secret-file, --tls-cert and --tls-key"},
 	} {
 		for _, command := range [][]string{{"ns", "lookup", "bank"}, {"events", "topics"}, {"events", "pub", "news", "hello"}, {"events", "sub", "news"}, {"loadtest", "run", "PYRONAME:bank"}} {
 			r := cli(t, ask(slices.Concat(tt.flags, []string{"--timeout", "1h"}), command...)...) // not that it waits
@@ -140,7 +141,7 @@ func TestSecureNode(t *testing.T) {
 	}
 	writeFile(t, secret, "open barley\n")
 	must(t, ask(known, "ns", "lookup", "bank")...)
-	if r := cli(t, ask(knowsOld, "ns", "lookup", "bank")...); r.code != exitRefused {
+	if r := cli(t, ask(knowsOld, "ns", "lookup", "bank")...); r.code != env.ExitRefused {
 		t.Errorf("old secret after the change: exit %d, %q", r.code, r.lastLine())
 	}
 
@@ -150,7 +151,7 @@ func TestSecureNode(t *testing.T) {
 	if got := must(t, append(ask(ns, "ns", "lookup", "bank"), "--tls-ca", theirs.File, "--tls-cert", joe, "--tls-key", joeKey, "--secret-file", secret)...); got != "PYRO:bank@localhost:7000" {
 		t.Errorf("lookup after the change: got %q", got)
 	}
-	if r := cli(t, ask(known, "ns", "lookup", "bank")...); r.code != exitUnreachable {
+	if r := cli(t, ask(known, "ns", "lookup", "bank")...); r.code != env.ExitUnreachable {
 		t.Errorf("old authority after the change: exit %d, %q", r.code, r.lastLine())
 	}
 }
@@ -201,7 +202,7 @@ func serveUntilEnd(t *testing.T, d *core.Daemon) {
 // never published.
 func TestLocalByDefault(t *testing.T) {
 	t.Parallel()
-	root := newRoot(environment{})
+	root := newRoot(newEnv(env.Machine{}))
 	for _, command := range [][]string{{"server"}, {"loadtest", "serve"}} {
 		c, _, err := root.Find(command)
 		if err != nil {
@@ -212,7 +213,7 @@ func TestLocalByDefault(t *testing.T) {
 		}
 	}
 	r := cli(t, oneNode(t.TempDir(), "--host", "0.0.0.0", "--insecure")...)
-	if r.code != exitUsage || !strings.Contains(r.lastLine(), "say with --advertise") {
+	if r.code != env.ExitUsage || !strings.Contains(r.lastLine(), "say with --advertise") {
 		t.Errorf("all addresses: exit %d, %q", r.code, r.lastLine())
 	}
 }
@@ -244,10 +245,10 @@ func TestCallWithHandshake(t *testing.T) {
 		t.Fatal(err)
 	}
 	for content, code := range map[string]int{
-		`{"user": "scott", "password": "tiger"}`: exitOK,
-		"12345678\n":                             exitOK,
-		`{"user": "scott", "password": "lion"}`:  exitRefused,
-		"":                                       exitUsage,
+		`{"user": "scott", "password": "tiger"}`: env.ExitOK,
+		"12345678\n":                             env.ExitOK,
+		`{"user": "scott", "password": "lion"}`:  env.ExitRefused,
+		"":                                       env.ExitUsage,
 	} {
 		file := filepath.Join(t.TempDir(), "handshake")
 		writeFile(t, file, content)
@@ -255,7 +256,7 @@ func TestCallWithHandshake(t *testing.T) {
 		if r.code != code {
 			t.Errorf("%q: exit %d, stderr %q; want %d", content, r.code, r.stderr, code)
 		}
-		if code == exitRefused && !strings.HasSuffix(r.lastLine(), "rejected: access denied: check --handshake-file, --tls-cert and --tls-key") {
+		if code == env.ExitRefused && !strings.HasSuffix(r.lastLine(), "rejected: access denied: check --handshake-file, --tls-cert and --tls-key") {
 			t.Errorf("%q: got %q", content, r.lastLine())
 		}
 	}
@@ -265,7 +266,7 @@ func TestExpiredNodeIsNotBlamedOnOurFiles(t *testing.T) {
 	t.Parallel()
 	for isCA, want := range map[bool]string{false: "renew the certificate of that server", true: "check --tls-ca"} {
 		err := &tls.CertificateVerificationError{Err: x509.CertificateInvalidError{Cert: &x509.Certificate{IsCA: isCA}, Reason: x509.Expired}}
-		if _, hint := classifyUnreachable(rootCause(err), "--secret-file", hintReach); !strings.HasPrefix(hint, want) {
+		if _, hint := env.ClassifyUnreachable(env.RootCause(err), "--secret-file", "check --ns"); !strings.HasPrefix(hint, want) {
 			t.Errorf("got %q, want %q", hint, want)
 		}
 	}

@@ -1,22 +1,23 @@
 package main
 
 import (
+	"context"
 	"fmt"
+	"net"
+	"strconv"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"context"
-	"sync"
-
 	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/listener"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/openfiles"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	gatewaycmd "github.com/pyro-cluster/pyro-cluster/internal/cli/gateway"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/sdnotify"
-	"github.com/pyro-cluster/pyro-cluster/internal/cli/settings"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/conductor"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/memory"
 	"github.com/pyro-cluster/pyro-cluster/server"
@@ -48,15 +49,15 @@ type serverFlags struct {
 	nodeTLS     string
 	clientCA    string
 	clientTLS   string
-	secure      *security
+	secure      *env.Security
 	gateway     gatewaycmd.Flags
 	noGateway   bool
 	maxMemory   string
 	maxMessage  string
 }
 
-func newServer(g *globals) *cobra.Command {
-	f := &serverFlags{secure: &g.secure, profile: string(cluster.ProfileDefault), logLevel: "info", logFormat: "text", nodeTLS: tlsRequired, clientTLS: tlsRequired}
+func newServer(e *env.Env) *cobra.Command {
+	f := &serverFlags{secure: &e.Security, profile: string(cluster.ProfileDefault), logLevel: "info", logFormat: "text", nodeTLS: tlsRequired, clientTLS: tlsRequired}
 	cmd := &cobra.Command{
 		Use:   "server --data-dir DIR",
 		Short: "Run one node",
@@ -83,30 +84,30 @@ to standard error.`,
   pyro-cluster server --data-dir /var/lib/pyro-cluster --host n1.example.org --expect 3 \
       --join n1.example.org:9092,n2.example.org:9092,n3.example.org:9092 \
       --node-cert n1.pem --node-key n1.key --node-ca ca.pem`,
-		Args:   exactly(),
+		Args:   env.Exactly(),
 		PreRun: func(cmd *cobra.Command, _ []string) { f.followPorts(cmd.Flags()) },
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			defer asService(cmd)()
+			defer env.AsService(cmd)()
 			cfg, err := f.config(cmd)
 			if err != nil {
 				return err
 			}
-			g.env.warnOfDisabledGuards(cmd, cfg.Logger)
-			if g.mode == settings.Check {
+			warnOfDisabledGuards(e.Machine, cmd, cfg.Logger)
+			if e.Mode == env.ModeCheck {
 				_, err := fmt.Fprintln(cmd.OutOrStdout(), "a node can start with these settings")
 				return err
 			}
-			cfg.TracerProvider = g.traces.LogTo(cfg.Logger).Provider()
-			return runServer(cmd, cfg, sdnotify.Service(g.env.variables["NOTIFY_SOCKET"]))
+			cfg.TracerProvider = e.Traces.LogTo(cfg.Logger).Provider()
+			return runServer(cmd, cfg, sdnotify.Service(e.Machine.Variables["NOTIFY_SOCKET"]))
 		},
 	}
 	f.add(cmd)
-	return without(cmd, "ns", "output", "timeout")
+	return env.Without(cmd, "ns", "output", "timeout")
 }
 
 func (f *serverFlags) add(cmd *cobra.Command) {
 	flags := cmd.Flags()
-	flags.String("config", "", "YAML `file` with settings, whose keys are the names of these flags.  Flags and environment variables take precedence.  If you give neither --config nor --data-dir, the node reads "+nodeFile+", if that file exists")
+	flags.String("config", "", "YAML `file` with settings, whose keys are the names of these flags.  Flags and environment variables take precedence.  If you give neither --config nor --data-dir, the node reads "+env.DefaultNodeFile+", if that file exists")
 	flags.StringVar(&f.node.DataDir, "data-dir", "", "`directory` for the node's log and snapshots (required)")
 	flags.StringVar(&f.node.Name, "name", "", "unique `name` of the node, in addition to its generated id")
 	flags.StringVar(&f.node.Host, "host", "localhost", "`host` to bind and to advertise")
@@ -133,8 +134,8 @@ func (f *serverFlags) add(cmd *cobra.Command) {
 	flags.DurationVar(&f.node.ReplaceDeadNodes, "replace-dead", server.DefaultReplaceDeadNodes, "the leader removes a node that has been dead for this long, provided that a live node has taken its place; 0 means never")
 	flags.BoolVar(&f.node.ReplaceDeadNodesDryRun, "replace-dead-dry-run", false, "only log which dead node would be removed")
 	flags.DurationVar(&f.node.Autoclean, "autoclean", 0, "how often to check for and remove names whose server has been unreachable for 20s (Pyro5's NS_AUTOCLEAN); 0 means never")
-	flags.Var(&enum{&f.profile, []string{"lan", "default", "wan"}}, "profile", "Raft timeouts: lan for a local network, wan for distant sites, default for anything in between")
-	flags.Var(&enum{&f.logStore, []string{string(cluster.LogStoreBoltDB), string(cluster.LogStoreWAL)}}, "log-store", "storage engine for the Raft log: boltdb is raft-boltdb, and wal is a faster write-ahead log.  Changing the engine migrates the log (default: the engine that --data-dir already uses, or boltdb for a new directory)")
+	flags.Var(env.Choice(&f.profile, "lan", "default", "wan"), "profile", "Raft timeouts: lan for a local network, wan for distant sites, default for anything in between")
+	flags.Var(env.Choice(&f.logStore, string(cluster.LogStoreBoltDB), string(cluster.LogStoreWAL)), "log-store", "storage engine for the Raft log: boltdb is raft-boltdb, and wal is a faster write-ahead log.  Changing the engine migrates the log (default: the engine that --data-dir already uses, or boltdb for a new directory)")
 	flags.StringVar(&f.consistency, "consistency", "linearizable", consistencyUsage+".  Applies to clients that do not choose a level")
 	flags.StringArrayVar(&f.node.Route, "route", nil, "when a stock client looks up a name with this `prefix`, direct it to this node, which forwards its calls to a live member; '' means all names.  Repeatable")
 	flags.BoolVar(&f.node.NoRouter, "no-router", false, "do not forward calls; by default clients can call any registered name through this node")
@@ -154,11 +155,11 @@ func (f *serverFlags) add(cmd *cobra.Command) {
 	flags.StringVar(&f.nodeKey, "node-key", "", "PEM `file` with the private key for --node-cert")
 	flags.StringVar(&f.nodeCA, "node-ca", "", "PEM `file` with the CA that signs the nodes' certificates")
 	flags.StringVar(&f.node.NodeURI, "node-uri", cluster.DefaultNodeURI, "`URI` that a certificate must have as a subjectAltName to be accepted as a node certificate")
-	flags.Var(&enum{&f.nodeTLS, []string{tlsRequired, tlsOptional}}, "node-tls", "whether other nodes must use TLS; use optional to migrate a running cluster")
+	flags.Var(env.Choice(&f.nodeTLS, tlsRequired, tlsOptional), "node-tls", "whether other nodes must use TLS; use optional to migrate a running cluster")
 	flags.StringVar(&f.clientCA, "tls-client-ca", "", "PEM `file` or directory with the CAs that sign client certificates; clients must then present a certificate (mTLS)")
-	flags.Var(&enum{&f.clientTLS, []string{tlsRequired, tlsOptional}}, "tls", "whether clients must use TLS; optional also accepts clients without TLS or without a certificate, for use until all have migrated")
-	flags.Var(&enum{&f.logLevel, []string{"debug", "info", "warn", "error"}}, "log-level", "minimum log level")
-	flags.Var(&enum{&f.logFormat, []string{"text", "json"}}, "log-format", "format of log messages")
+	flags.Var(env.Choice(&f.clientTLS, tlsRequired, tlsOptional), "tls", "whether clients must use TLS; optional also accepts clients without TLS or without a certificate, for use until all have migrated")
+	flags.Var(env.Choice(&f.logLevel, "debug", "info", "warn", "error"), "log-level", "minimum log level")
+	flags.Var(env.Choice(&f.logFormat, "text", "json"), "log-format", "format of log messages")
 }
 
 // followPorts derives the ports that were not given from --port.
@@ -172,15 +173,15 @@ func (f *serverFlags) followPorts(flags *pflag.FlagSet) {
 		switch {
 		case n.Port == 0 || flags.Changed(other.flag):
 		case fixed:
-			setOrigin(flags.Lookup(other.flag), "--data-dir")
+			env.SetOrigin(flags.Lookup(other.flag), "--data-dir")
 		default:
 			*other.port = n.Port + 1 + i
-			setOrigin(flags.Lookup(other.flag), "--port")
+			env.SetOrigin(flags.Lookup(other.flag), "--port")
 		}
 	}
 	if listener.IsLoopback(n.Host) && !flags.Changed("udp-port") {
 		n.BroadcastPort = 0
-		setOrigin(flags.Lookup("udp-port"), "--host")
+		env.SetOrigin(flags.Lookup("udp-port"), "--host")
 	}
 }
 
@@ -230,7 +231,7 @@ func runServer(cmd *cobra.Command, cfg server.Config, service sdnotify.Service) 
 	if err == nil {
 		err = n.Run(cmd.Context())
 	}
-	return nodeError(err, exitFailed)
+	return nodeError(err, env.ExitFailed)
 }
 
 // tuneProcess applies the process-wide settings for running nodes, which package server leaves to its
@@ -250,3 +251,6 @@ func tuneProcess() (loaded, done func()) {
 		releasing.Wait()
 	}
 }
+
+// join returns host:port.
+func join(host string, port int) string { return net.JoinHostPort(host, strconv.Itoa(port)) }

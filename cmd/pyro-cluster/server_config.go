@@ -19,8 +19,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/core/certs"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/textfile"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	supportcmd "github.com/pyro-cluster/pyro-cluster/internal/cli/support"
-	"github.com/pyro-cluster/pyro-cluster/internal/cli/topics"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/conductor"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/support"
 	"github.com/pyro-cluster/pyro-cluster/server"
@@ -35,14 +35,14 @@ func (f *serverFlags) config(cmd *cobra.Command) (cfg server.Config, err error) 
 	if cfg.Consistency, err = parseConsistency(f.consistency); err != nil {
 		return cfg, err
 	}
-	memory, err := topics.ParseSize(f.maxMemory)
+	memory, err := env.ParseSize(f.maxMemory)
 	if err != nil || memory < 1 || memory > math.MaxInt {
-		return cfg, usageError(fmt.Errorf("--max-memory-per-client is %q", f.maxMemory), "write it as 500MB or 2GiB")
+		return cfg, env.UsageError(fmt.Errorf("--max-memory-per-client is %q", f.maxMemory), "write it as 500MB or 2GiB")
 	}
 	cfg.Limits.MaxMemoryPerClient = int(memory)
-	message, err := topics.ParseSize(f.maxMessage)
+	message, err := env.ParseSize(f.maxMessage)
 	if err != nil || message < 1 || message > math.MaxInt {
-		return cfg, usageError(fmt.Errorf("--max-message-size is %q", f.maxMessage), "write it as 16MiB")
+		return cfg, env.UsageError(fmt.Errorf("--max-message-size is %q", f.maxMessage), "write it as 16MiB")
 	}
 	cfg.Limits.MaxMessageBytes = int(message)
 	cfg.Logger, cfg.Support = nodeLog(cmd, f.logLevel, f.logFormat)
@@ -50,7 +50,7 @@ func (f *serverFlags) config(cmd *cobra.Command) (cfg server.Config, err error) 
 		return cfg, err
 	}
 	if cfg.ACL, err = readACL(f.aclFile); err != nil {
-		return cfg, usageError(fmt.Errorf("--acl-file: %w", err), "name a file with rules")
+		return cfg, env.UsageError(fmt.Errorf("--acl-file: %w", err), "name a file with rules")
 	}
 	cfg.NextACL = aclRereader(f.aclFile)
 	if cfg.HTTP, err = f.configHTTP(cfg.Logger); err != nil {
@@ -67,7 +67,7 @@ func (f *serverFlags) config(cmd *cobra.Command) (cfg server.Config, err error) 
 	} else {
 		warnOfUnusedBackupFlags(cmd.Flags(), cfg.Logger)
 	}
-	return cfg, nodeError(cfg.Validate(), exitUsage)
+	return cfg, nodeError(cfg.Validate(), env.ExitUsage)
 }
 
 // never is the duration that disables a feature in a [server.Config].  The flags use 0.
@@ -77,17 +77,17 @@ const never time.Duration = -1
 func (f *serverFlags) checkZeros() error {
 	switch l := f.node.Limits; {
 	case f.node.PrimaryTimeout < conductor.MinPrimaryTimeout:
-		return usageError(fmt.Errorf("--primary-timeout is %v", f.node.PrimaryTimeout), fmt.Sprintf("give %v or more", conductor.MinPrimaryTimeout))
+		return env.UsageError(fmt.Errorf("--primary-timeout is %v", f.node.PrimaryTimeout), fmt.Sprintf("give %v or more", conductor.MinPrimaryTimeout))
 	case f.node.RemoveDeadMembers < 0:
-		return usageError(fmt.Errorf("--remove-dead is %v", f.node.RemoveDeadMembers), "give a time such as 10m, or 0 to keep dead members")
+		return env.UsageError(fmt.Errorf("--remove-dead is %v", f.node.RemoveDeadMembers), "give a time such as 10m, or 0 to keep dead members")
 	case f.backup.Interval < time.Minute:
-		return usageError(fmt.Errorf("--backup-every is %v", f.backup.Interval), "give a minute or more")
+		return env.UsageError(fmt.Errorf("--backup-every is %v", f.backup.Interval), "give a minute or more")
 	case f.backup.Keep < 1:
-		return usageError(fmt.Errorf("--backup-keep is %d", f.backup.Keep), "keep one or more")
+		return env.UsageError(fmt.Errorf("--backup-keep is %d", f.backup.Keep), "keep one or more")
 	case l.MaxConnections < 1:
-		return usageError(fmt.Errorf("--max-connections is %d", l.MaxConnections), "give one or more")
+		return env.UsageError(fmt.Errorf("--max-connections is %d", l.MaxConnections), "give one or more")
 	case l.MaxCallsPerClient < 1:
-		return usageError(fmt.Errorf("--max-calls-per-client is %d", l.MaxCallsPerClient), "give one or more")
+		return env.UsageError(fmt.Errorf("--max-calls-per-client is %d", l.MaxCallsPerClient), "give one or more")
 	}
 	return nil
 }
@@ -95,7 +95,7 @@ func (f *serverFlags) checkZeros() error {
 // nodeLog returns the logger for a command's nodes, and their contribution to support bundles.
 func nodeLog(cmd *cobra.Command, level, format string) (*slog.Logger, server.SupportInfo) {
 	tail := new(support.Tail)
-	return newLogger(cmd.ErrOrStderr(), level, format, tail), server.SupportInfo{Log: tail.Bytes, Settings: supportcmd.Settings(cmd.Flags(), origin)}
+	return newLogger(cmd.ErrOrStderr(), level, format, tail), server.SupportInfo{Log: tail.Bytes, Settings: supportcmd.Settings(cmd.Flags())}
 }
 
 // configHTTP returns nil for --http-port 0.  It checks the gateway's flags even then.
@@ -103,7 +103,7 @@ func (f *serverFlags) configHTTP(log *slog.Logger) (*server.HTTPConfig, error) {
 	cfg := &server.HTTPConfig{Port: f.httpPort}
 	if !f.noGateway {
 		f.gateway.Log = log
-		opts, err := f.gateway.Options(usageError)
+		opts, err := f.gateway.Options()
 		if err != nil {
 			return nil, err
 		}
@@ -111,7 +111,7 @@ func (f *serverFlags) configHTTP(log *slog.Logger) (*server.HTTPConfig, error) {
 	}
 	switch {
 	case f.httpPort == 0 && f.pprof:
-		return nil, usageError(errors.New("--pprof with --http-port 0"), "give a --http-port, which serves the profiles")
+		return nil, env.UsageError(errors.New("--pprof with --http-port 0"), "give a --http-port, which serves the profiles")
 	case f.httpPort == 0:
 		return nil, nil
 	case f.pprof:
@@ -183,17 +183,17 @@ func (f *serverFlags) configSecurity(cfg *server.Config) error {
 	if err != nil {
 		return err
 	}
-	clients, secret, err := f.secure.serverCredentials(f.clientCA, cfg.Logger)
+	clients, secret, err := f.secure.ServerCredentials(f.clientCA, cfg.Logger)
 	if err != nil {
 		return err
 	}
-	dial, err := f.secure.clientFiles(cfg.Logger)
+	dial, err := f.secure.ClientFiles(cfg.Logger)
 	if err != nil {
 		return err
 	}
-	cfg.NodeTLS, cfg.NodeTLSOptional = tlsSource(nodes), f.nodeTLS == tlsOptional
-	cfg.TLS, cfg.TLSOptional, cfg.Secret = tlsSource(clients), f.clientTLS == tlsOptional, secret
-	cfg.DialTLS, cfg.DialTLSCommonName = tlsSource(dial), f.secure.commonName
+	cfg.NodeTLS, cfg.NodeTLSOptional = env.TLSSource(nodes), f.nodeTLS == tlsOptional
+	cfg.TLS, cfg.TLSOptional, cfg.Secret = env.TLSSource(clients), f.clientTLS == tlsOptional, secret
+	cfg.DialTLS, cfg.DialTLSCommonName = env.TLSSource(dial), f.secure.CommonName
 	cfg.Certificates = func() (c server.Certificates) {
 		c.Node, c.NodeCAs = certificatesOf(nodes)
 		c.Server, c.ClientCAs = certificatesOf(clients)
@@ -216,17 +216,17 @@ func (f *serverFlags) readNodeTLS(log *slog.Logger) (*certs.Files, error) {
 		return nil, nil
 	}
 	if f.nodeCert == "" || f.nodeKey == "" || f.nodeCA == "" {
-		return nil, usageError(errors.New("--node-cert, --node-key and --node-ca belong together"), "give all three or none")
+		return nil, env.UsageError(errors.New("--node-cert, --node-key and --node-ca belong together"), "give all three or none")
 	}
 	if u, err := url.Parse(f.node.NodeURI); err != nil || u.Scheme == "" || u.String() != f.node.NodeURI {
-		return nil, usageError(fmt.Errorf("--node-uri is %q", f.node.NodeURI), "give a URI such as "+cluster.DefaultNodeURI)
+		return nil, env.UsageError(fmt.Errorf("--node-uri is %q", f.node.NodeURI), "give a URI such as "+cluster.DefaultNodeURI)
 	}
-	files, err := tlsFiles("--node-cert, --node-key and --node-ca", certs.Options{
+	files, err := env.TLSFiles("--node-cert, --node-key and --node-ca", certs.Options{
 		Cert: f.nodeCert, Key: f.nodeKey, CA: f.nodeCA, Logger: log,
 		CheckCert: func(c *x509.Certificate) error { return cluster.CheckNodeCertificate(c, f.node.NodeURI) },
 	})
 	if errors.Is(err, cluster.ErrNodeCertificate) {
-		return nil, usageError(err, "") // the error has its own hint
+		return nil, env.UsageError(err, "") // the error has its own hint
 	}
 	if err != nil {
 		return nil, err
@@ -251,12 +251,12 @@ var configFlags = map[string]string{
 func nodeError(err error, code int) error {
 	e, ok := errors.AsType[*server.ConfigError](err)
 	if !ok {
-		return dataError(err)
+		return env.DataError(err)
 	}
 	flag := func(field string) string { return cmp.Or(configFlags[field], field) }
-	if bind := bindError(e.Err, flag(e.Field)); isFailure(bind) {
+	if bind := env.BindError(e.Err, flag(e.Field)); env.IsFailure(bind) {
 		return bind
 	}
 	problem, hint := e.Explain(flag)
-	return &failure{code, errors.New(problem), hint}
+	return env.Fail(code, errors.New(problem), hint)
 }

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 )
 
 func TestUnusedFlags(t *testing.T) {
@@ -21,7 +23,7 @@ func TestUnusedFlags(t *testing.T) {
 		"--backup-dir= --backup-keep 5":            "--backup-keep has no effect",
 		"--backup-dir saved --backup-keep 5":       "",
 	} {
-		f := &serverFlags{secure: new(security), profile: "lan", logLevel: "warn", logFormat: "text"}
+		f := &serverFlags{secure: new(env.Security), profile: "lan", logLevel: "warn", logFormat: "text"}
 		var log strings.Builder
 		cmd := new(cobra.Command)
 		cmd.SetErr(&log)

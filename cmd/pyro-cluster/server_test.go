@@ -17,6 +17,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testcert"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 	"github.com/pyro-cluster/pyro-cluster/naming"
@@ -55,7 +56,7 @@ func TestDatagramsOnLoopback(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			f := &serverFlags{secure: new(security), profile: "lan", logLevel: "error", logFormat: "text"}
+			f := &serverFlags{secure: new(env.Security), profile: "lan", logLevel: "error", logFormat: "text"}
 			cmd := &cobra.Command{}
 			f.add(cmd)
 			if err := cmd.ParseFlags(append([]string{"--data-dir", "d", "--expect", "1"}, tt.args...)); err != nil {
@@ -83,7 +84,7 @@ func TestPorts(t *testing.T) {
 		{[]string{"--port", "7000", "--raft-port", "8000"}, [4]int{7000, 7001, 8000, 7003}},
 		{[]string{"--port", "0"}, [4]int{0, 9091, 9092, 9093}},
 	} {
-		f := &serverFlags{secure: new(security), profile: "lan", logLevel: "error", logFormat: "text"}
+		f := &serverFlags{secure: new(env.Security), profile: "lan", logLevel: "error", logFormat: "text"}
 		cmd := &cobra.Command{}
 		f.add(cmd)
 		if err := cmd.ParseFlags(append([]string{"--data-dir", "d", "--expect", "1", "--host", "192.0.2.1", "--insecure"}, tt.args...)); err != nil {
@@ -115,10 +116,10 @@ func TestServerAlone(t *testing.T) {
 	}
 	// Another process on the same directory.
 	r := cli(t, oneNode(dir)...)
-	if want := "stop the other process, or choose another --data-dir"; r.code != exitFailed || !strings.HasSuffix(r.lastLine(), want) {
+	if want := "stop the other process, or choose another --data-dir"; r.code != env.ExitFailed || !strings.HasSuffix(r.lastLine(), want) {
 		t.Errorf("second node on the directory: exit %d, %q; want 1 and ... %q", r.code, r.lastLine(), want)
 	}
-	if r := c.stop(); r.code != exitOK {
+	if r := c.stop(); r.code != env.ExitOK {
 		t.Fatalf("stopped: exit %d, stderr %q", r.code, r.stderr)
 	}
 
@@ -173,7 +174,7 @@ func TestServerWithoutQuorum(t *testing.T) {
 		}
 	}
 	r := cli(t, "ns", "ping", "--ns", join("localhost", p+1), "--timeout", "500ms")
-	if r.code != exitUnreachable || strings.Count(r.stderr, "\n") != 1 {
+	if r.code != env.ExitUnreachable || strings.Count(r.stderr, "\n") != 1 {
 		t.Errorf("ping: exit %d, stderr %q; want 3 and one line", r.code, r.stderr)
 	}
 	udp, err := net.Dial("udp", join("127.0.0.1", p+3))
@@ -186,7 +187,7 @@ func TestServerWithoutQuorum(t *testing.T) {
 	if n, err := udp.Read(make([]byte, 100)); err == nil {
 		t.Errorf("a node without a quorum answered a broadcast with %d bytes", n)
 	}
-	if r := c.stop(); r.code != exitOK {
+	if r := c.stop(); r.code != env.ExitOK {
 		t.Errorf("stopped: exit %d, stderr %q", r.code, r.stderr)
 	}
 }
@@ -215,7 +216,7 @@ func TestServerDamaged(t *testing.T) {
 			}
 			r := cli(t, oneNode(copied)...)
 			t.Logf("%s", r.lastLine())
-			if r.code != exitDamaged || !strings.HasPrefix(r.lastLine(), "pyro-cluster: server: ") || !strings.Contains(r.lastLine(), file) {
+			if r.code != env.ExitDamaged || !strings.HasPrefix(r.lastLine(), "pyro-cluster: server: ") || !strings.Contains(r.lastLine(), file) {
 				t.Errorf("cut in half: exit %d, %q; want 6 and a line that names %s", r.code, r.lastLine(), file)
 			}
 			if after, err := os.ReadFile(file); err != nil || !bytes.Equal(after, half) {
@@ -243,7 +244,7 @@ func TestServerWrongCluster(t *testing.T) {
 	b := start(t, oneNode(second, "--raft-port", fmt.Sprint(p+1), "--join", join("localhost", p))...)
 	r := b.wait()
 	t.Logf("%s", r.lastLine())
-	if r.code != exitRefused || !strings.HasSuffix(r.lastLine(), "check --join and --data-dir") {
+	if r.code != env.ExitRefused || !strings.HasSuffix(r.lastLine(), "check --join and --data-dir") {
 		t.Errorf("exit %d, %q; want 5 and a line about the cluster", r.code, r.lastLine())
 	}
 }
@@ -274,14 +275,15 @@ func TestServerRemoved(t *testing.T) {
 		}
 	}
 	must(t, "cluster", "remove", id, "--ns", ns)
+	const hintRemove = `keep its directory until "pyro-cluster cluster members" at the other nodes no longer lists it; then give it an empty --data-dir to join anew`
 	want := "pyro-cluster: server: this node was removed from the cluster: " + id + ": " + hintRemove
-	if r := nodes[2].wait(); r.code != exitRefused || r.lastLine() != want {
+	if r := nodes[2].wait(); r.code != env.ExitRefused || r.lastLine() != want {
 		t.Errorf("removed node: exit %d, %q; want 5 and %q", r.code, r.lastLine(), want)
 	}
 	// Started again it hears it from whom it asks first.
 	r := node(2).wait()
 	reason := "this node was removed from the cluster"
-	if r.code != exitRefused || !strings.Contains(r.lastLine(), reason) || !strings.HasSuffix(r.lastLine(), hintRemove) {
+	if r.code != env.ExitRefused || !strings.Contains(r.lastLine(), reason) || !strings.HasSuffix(r.lastLine(), hintRemove) {
 		t.Errorf("removed node, started again: exit %d, %q; want 5 and ... %q ... %q", r.code, r.lastLine(), reason, hintRemove)
 	}
 	publishedNodes(t, ns, 2)
@@ -313,7 +315,7 @@ func TestNodeTLS(t *testing.T) {
 		}
 	}
 	r := stranger.stop()
-	if r.code != exitOK && r.code != exitRefused && r.code != exitFailed {
+	if r.code != env.ExitOK && r.code != env.ExitRefused && r.code != env.ExitFailed {
 		t.Errorf("stranger: exit %d, stderr %q", r.code, r.stderr)
 	}
 	for l := range stranger.lines {
@@ -329,7 +331,7 @@ func publishedNodes(t *testing.T, ns string, want int) []naming.NodeInfo {
 	var text string
 	for end := time.Now().Add(deadline); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
 		r := cli(t, "cluster", "members", "-o", "json", "--ns", ns)
-		if text = r.stdout + r.stderr; r.code != exitOK { // as during an election
+		if text = r.stdout + r.stderr; r.code != env.ExitOK { // as during an election
 			continue
 		}
 		var nodes []naming.NodeInfo
@@ -391,9 +393,9 @@ func TestNodeName(t *testing.T) {
 	second := []string{"server", "--data-dir", t.TempDir(), "--port", "0", "--raft-port", "0", "--http-port", "0", "--profile", "lan",
 		"--log-level", "error", "--join", join("localhost", base), "--name"}
 	r := start(t, append(second, "db1")...).wait()
-	if want := regexp.MustCompile(`^pyro-cluster: server: another node has the name: n-\w{8} is called db1: choose another --name, or take the other node out with .*$`); r.code != exitRefused ||
+	if want := regexp.MustCompile(`^pyro-cluster: server: another node has the name: n-\w{8} is called db1: choose another --name, or take the other node out with .*$`); r.code != env.ExitRefused ||
 		!want.MatchString(r.lastLine()) {
-		t.Errorf("a second db1: exit %d, %q, want %d and %s", r.code, r.lastLine(), exitRefused, want)
+		t.Errorf("a second db1: exit %d, %q, want %d and %s", r.code, r.lastLine(), env.ExitRefused, want)
 	}
 	other := start(t, append(second, "db2")...) // the same directory, so the same node
 	other.line("ready")
@@ -413,7 +415,7 @@ func TestNodeName(t *testing.T) {
 	if got := must(t, "cluster", "remove", "db2", "--ns", ns); got != "removed db2" {
 		t.Errorf("remove: got %q", got)
 	}
-	if r := other.wait(); r.code != exitRefused {
+	if r := other.wait(); r.code != env.ExitRefused {
 		t.Errorf("db2, removed: exit %d, %q", r.code, r.lastLine())
 	}
 }

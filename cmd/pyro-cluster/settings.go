@@ -8,7 +8,6 @@ import (
 	"maps"
 	"net"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,110 +15,11 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"golang.org/x/term"
-
 	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/serveenv"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/textfile"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/yamlfile"
-	"github.com/pyro-cluster/pyro-cluster/internal/cli/settings"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 )
-
-// environment is the program's view of its process and machine.  Tests pass their own.
-type environment struct {
-	variables       map[string]string
-	configDir       string // the user's directory for this program; empty if there is none
-	nodeFile        string // settings of this machine's node; need not exist
-	terminalColumns int    // width of standard output; 0 if that is no terminal
-}
-
-// helpColumns returns the width of help texts.  As in other programs, COLUMNS overrides the terminal.
-func (e environment) helpColumns() int {
-	n, _ := strconv.Atoi(e.variables["COLUMNS"]) // 0 if it is no number
-	return min(max(cmp.Or(max(n, 0), e.terminalColumns, defaultColumns), minColumns), maxColumns)
-}
-
-// nodeFile is the configuration file that the Linux packages install.
-const nodeFile = "/etc/pyro-cluster/config.yaml"
-
-func systemEnvironment() environment {
-	env := environment{variables: map[string]string{}, nodeFile: nodeFile}
-	for _, v := range os.Environ() {
-		name, value, _ := strings.Cut(v, "=")
-		env.variables[name] = value
-	}
-	if width, _, err := term.GetSize(int(os.Stdout.Fd())); err == nil {
-		env.terminalColumns = width
-	}
-	if dir, err := os.UserConfigDir(); err == nil {
-		env.configDir = filepath.Join(dir, "pyro-cluster")
-	}
-	return env
-}
-
-const variablePrefix = "PCLUSTER_" // stock Pyro5 refuses to start when it sees an unknown PYRO_ variable
-
-// newContractVariable sets --new-contract of every command that has it, as it does for pc.serve and
-// naming.Serve.  A command's own variable comes first.
-const newContractVariable = variablePrefix + "NEW_CONTRACT"
-
-// variable returns the environment variable for a flag of cmd.  Global flags and those of server use
-// their own name.  The others are prefixed with their command, so that no variable has two meanings.
-func variable(cmd *cobra.Command, flag string) string {
-	words := []string{flag}
-	if path := strings.Fields(cmd.CommandPath())[1:]; cmd.Root().PersistentFlags().Lookup(flag) == nil && !isServer(cmd) {
-		words = append(path, flag)
-	}
-	return variablePrefix + strings.ToUpper(strings.NewReplacer("-", "_").Replace(strings.Join(words, "_")))
-}
-
-func isServer(cmd *cobra.Command) bool { return cmd.CommandPath() == cmd.Root().Name()+" server" }
-
-// Keys of the annotations on commands and flags.
-const (
-	foreignNote = "foreign" // lists the global flags that do not apply to a command
-	typedNote   = "typed"   // lists the global flags that a command takes only from the command line
-	originNote  = "origin"  // the source of a flag's value, unless it was typed or is the default
-)
-
-// connectionFlags say which cluster a command talks to, and how.  A context holds values for them.
-var connectionFlags = append([]string{"ns", "timeout"}, securityFlags...)
-
-// unsettable flags are for the command line alone.
-var unsettable = []string{"help", "version"}
-
-// settable reports whether variables and files may set a flag of cmd.
-func settable(cmd *cobra.Command, flag string) bool {
-	return !slices.Contains(unsettable, flag) && !noted(cmd, foreignNote, flag) && !noted(cmd, typedNote, flag)
-}
-
-func noted(cmd *cobra.Command, note, flag string) bool {
-	return slices.Contains(strings.Split(cmd.Annotations[note], ","), flag)
-}
-
-func addNote(cmd *cobra.Command, note string, flags []string) {
-	if cmd.Annotations == nil {
-		cmd.Annotations = map[string]string{}
-	}
-	cmd.Annotations[note] = strings.Join(flags, ",")
-}
-
-// origin returns the source of a flag's value.
-func origin(f *pflag.Flag) string {
-	switch note := f.Annotations[originNote]; {
-	case len(note) > 0:
-		return note[0]
-	case f.Changed:
-		return "command line"
-	}
-	return "default"
-}
-
-func setOrigin(f *pflag.Flag, from string) {
-	if f.Annotations == nil {
-		f.Annotations = map[string][]string{}
-	}
-	f.Annotations[originNote] = []string{from}
-}
 
 // set assigns a value from a variable or a file, as if it had been typed.  An error begins with what,
 // which names the setting as the user wrote it.
@@ -128,20 +28,20 @@ func set(flags *pflag.FlagSet, name, value, what, from string) error {
 		if invalid, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
 			err = invalid.Unwrap()
 		}
-		return usageError(fmt.Errorf("%s is %q: %w", what, value, err), "correct it")
+		return env.UsageError(fmt.Errorf("%s is %q: %w", what, value, err), "correct it")
 	}
-	setOrigin(flags.Lookup(name), from)
+	env.SetOrigin(flags.Lookup(name), from)
 	return nil
 }
 
 // settingsLoader fills in the flags that were not typed, and shows where each value came from.
-type settingsLoader struct{ g *globals }
+type settingsLoader struct{ env *env.Env }
 
 // install gives all flags the common parsers, and makes each command load its settings before it checks
 // its arguments.  Under "config show" the command only prints them.
 func (st settingsLoader) install(cmd *cobra.Command) {
-	cmd.Flags().VisitAll(settings.UseParsers)
-	cmd.PersistentFlags().VisitAll(settings.UseParsers)
+	cmd.Flags().VisitAll(env.UseParsers)
+	cmd.PersistentFlags().VisitAll(env.UseParsers)
 	if check, run := cmd.Args, cmd.RunE; check != nil && run != nil {
 		cmd.Args = func(cmd *cobra.Command, args []string) error {
 			if err := st.load(cmd); err != nil || st.shows() {
@@ -153,14 +53,14 @@ func (st settingsLoader) install(cmd *cobra.Command) {
 			if st.shows() {
 				return st.printConfig(cmd)
 			}
-			st.g.secure.log = warnings(cmd)
-			if !isServer(cmd) { // a node warns in its own log, which may be JSON
-				st.g.env.warnOfDisabledGuards(cmd, warnings(cmd))
+			st.env.Security.Log = warnings(cmd)
+			if !env.IsServer(cmd) { // a node warns in its own log, which may be JSON
+				warnOfDisabledGuards(st.env.Machine, cmd, warnings(cmd))
 			}
 			if isAdminCommand(cmd) {
-				st.g.preferLocalNodes(cmd.Context())
+				preferLocalNodes(cmd.Context(), st.env)
 			}
-			return st.g.traced(cmd, func() error { return run(cmd, args) })
+			return st.env.Traced(cmd, func() error { return run(cmd, args) })
 		}
 	}
 	for _, c := range cmd.Commands() {
@@ -169,7 +69,7 @@ func (st settingsLoader) install(cmd *cobra.Command) {
 }
 
 func (st settingsLoader) shows() bool {
-	return st.g.mode == settings.Show || st.g.mode == settings.ShowOrigins
+	return st.env.Mode == env.ModeShow || st.env.Mode == env.ModeShowOrigins
 }
 
 // load fills in the flags that were not typed: from variables, then from a server's configuration file,
@@ -178,18 +78,18 @@ func (st settingsLoader) load(cmd *cobra.Command) error {
 	flags := cmd.Flags()
 	typedContext := flags.Changed("context")
 	if typedContext && flags.Changed("ns") {
-		return usageError(errors.New("--context and --ns exclude each other"), "give one of them")
+		return env.UsageError(errors.New("--context and --ns exclude each other"), "give one of them")
 	}
 	var err error
 	flags.VisitAll(func(f *pflag.Flag) {
-		name := variable(cmd, f.Name)
-		if f.Name == "new-contract" && st.g.env.variables[name] == "" {
-			name = newContractVariable
+		name := env.Variable(cmd, f.Name)
+		if f.Name == "new-contract" && st.env.Machine.Variables[name] == "" {
+			name = env.NewContractVariable
 		}
-		value := strings.TrimRight(st.g.env.variables[name], "\r\n") // the value may come from a file with CRLF
+		value := strings.TrimRight(st.env.Machine.Variables[name], "\r\n") // the value may come from a file with CRLF
 		// An explicit --context defines the whole connection.  Variables that are meant for another
 		// cluster must not leak into it.
-		if err != nil || f.Changed || value == "" || !settable(cmd, f.Name) || (typedContext && slices.Contains(connectionFlags, f.Name)) {
+		if err != nil || f.Changed || value == "" || !env.Settable(cmd, f.Name) || (typedContext && slices.Contains(env.ConnectionFlags, f.Name)) {
 			return
 		}
 		err = set(flags, f.Name, value, name, name)
@@ -210,15 +110,15 @@ func (st settingsLoader) load(cmd *cobra.Command) error {
 // node its port, as for pyro5-ns.
 func (st settingsLoader) loadPyroVariables(cmd *cobra.Command) error {
 	const hostVariable, portVariable = "PYRO_NS_HOST", "PYRO_NS_PORT"
-	host, port := textfile.Trim(st.g.env.variables[hostVariable]), textfile.Trim(st.g.env.variables[portVariable])
+	host, port := textfile.Trim(st.env.Machine.Variables[hostVariable]), textfile.Trim(st.env.Machine.Variables[portVariable])
 	if n, err := strconv.Atoi(port); port != "" && (err != nil || n < 1 || n > 65535) {
-		return usageError(fmt.Errorf("%s is %q", portVariable, port), "give a port from 1 to 65535, or unset it")
+		return env.UsageError(fmt.Errorf("%s is %q", portVariable, port), "give a port from 1 to 65535, or unset it")
 	}
 	flags := cmd.Flags()
 	switch {
-	case isServer(cmd) && port != "" && !flags.Changed("port"):
+	case env.IsServer(cmd) && port != "" && !flags.Changed("port"):
 		return set(flags, "port", port, portVariable, portVariable)
-	case !settable(cmd, "ns") || flags.Changed("ns") || flags.Changed("context"):
+	case !env.Settable(cmd, "ns") || flags.Changed("ns") || flags.Changed("context"):
 		return nil
 	case host != "":
 		return set(flags, "ns", net.JoinHostPort(strings.Trim(host, "[]"), cmp.Or(port, "9090")), hostVariable, hostVariable)
@@ -235,8 +135,8 @@ func (st settingsLoader) loadFile(cmd *cobra.Command) error {
 	if f == nil {
 		return nil
 	}
-	if _, err := os.Stat(st.g.env.nodeFile); err == nil && !f.Changed && !cmd.Flags().Changed("data-dir") {
-		if err := set(cmd.Flags(), f.Name, st.g.env.nodeFile, "--config", "this machine"); err != nil {
+	if _, err := os.Stat(st.env.Machine.NodeFile); err == nil && !f.Changed && !cmd.Flags().Changed("data-dir") {
+		if err := set(cmd.Flags(), f.Name, st.env.Machine.NodeFile, "--config", "this machine"); err != nil {
 			return err
 		}
 	}
@@ -246,22 +146,22 @@ func (st settingsLoader) loadFile(cmd *cobra.Command) error {
 	path := f.Value.String()
 	root, err := yamlfile.Read(path)
 	if err != nil {
-		return usageError(fmt.Errorf("--config: %w", err), "name a YAML file with the names of flags as keys")
+		return env.UsageError(fmt.Errorf("--config: %w", err), "name a YAML file with the names of flags as keys")
 	}
 	entries, err := yamlfile.Settings(root)
 	if err != nil {
-		return usageError(inFile(path, err), "correct it")
+		return env.UsageError(inFile(path, err), "correct it")
 	}
 	var keys []string
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
-		if f.Name != "config" && settable(cmd, f.Name) {
+		if f.Name != "config" && env.Settable(cmd, f.Name) {
 			keys = append(keys, f.Name)
 		}
 	})
 	for _, e := range entries {
 		place := fmt.Sprintf("%s:%d", path, e.Line)
 		if !slices.Contains(keys, e.Name()) {
-			return usageError(fmt.Errorf("%s: unknown key %q", place, e.Key), didYouMean(e.Key, keys, seeHelp(cmd)))
+			return env.UsageError(fmt.Errorf("%s: unknown key %q", place, e.Key), didYouMean(e.Key, keys, env.SeeHelp(cmd)))
 		}
 		if err := setFromYAML(cmd.Flags(), e, place); err != nil {
 			return err
@@ -286,7 +186,7 @@ func setFromYAML(flags *pflag.FlagSet, e yamlfile.Entry, place string) error {
 	_, single := e.Text()
 	values, ok := e.List()
 	if !ok || (!single && !takesList) {
-		return usageError(fmt.Errorf("%s: %s has no plain value", place, f.Name), "write KEY: VALUE; only flags that take several values take a list")
+		return env.UsageError(fmt.Errorf("%s: %s has no plain value", place, f.Name), "write KEY: VALUE; only flags that take several values take a list")
 	}
 	if f.Changed {
 		return nil
@@ -302,14 +202,14 @@ func setFromYAML(flags *pflag.FlagSet, e yamlfile.Entry, place string) error {
 // loadContext takes the connection flags from a context, unless the nodes were named otherwise.
 func (st settingsLoader) loadContext(cmd *cobra.Command) error {
 	flags := cmd.Flags()
-	if !settable(cmd, "ns") || flags.Changed("ns") {
+	if !env.Settable(cmd, "ns") || flags.Changed("ns") {
 		return nil
 	}
-	all, err := st.g.contexts().read()
+	all, err := contextsOf(st.env).read()
 	if err != nil {
 		return err
 	}
-	name := cmp.Or(st.g.contextName, all.Current)
+	name := cmp.Or(st.env.ContextName, all.Current)
 	if name == "" {
 		return nil
 	}
@@ -319,57 +219,18 @@ func (st settingsLoader) loadContext(cmd *cobra.Command) error {
 	}
 	for _, flag := range slices.Sorted(maps.Keys(saved)) {
 		f := flags.Lookup(flag)
-		if f.Changed || !settable(cmd, flag) {
+		if f.Changed || !env.Settable(cmd, flag) {
 			continue
 		}
 		// Value.Set does not mark the flag as changed, so other sources, such as a scenario file,
 		// still take precedence.
 		if err := f.Value.Set(saved[flag]); err != nil {
-			return usageError(fmt.Errorf("context %s: %s is %q: %w", name, flag, saved[flag], err), "correct it in "+st.g.contexts().path())
+			return env.UsageError(fmt.Errorf("context %s: %s is %q: %w", name, flag, saved[flag], err), "correct it in "+contextsOf(st.env).path())
 		}
-		setOrigin(f, "context "+name)
+		env.SetOrigin(f, "context "+name)
 	}
-	st.g.contextNodes = st.g.nodes
+	st.env.ContextNodes = st.env.Nodes
 	return nil
-}
-
-// newConfig returns the commands that inspect the settings of other commands.  They build a second
-// command tree, so that their own flags do not leak into it.
-func newConfig(g *globals) *cobra.Command {
-	cmd := settings.New(settings.Program{
-		Do: func(cmd *cobra.Command, mode settings.Mode, line []string) error {
-			if _, err := os.Stat(g.env.nodeFile); err != nil && mode == settings.Check && len(line) == 1 && g.env.variables["PCLUSTER_CONFIG"]+g.env.variables["PCLUSTER_DATA_DIR"] == "" {
-				return usageError(err, "name the file to check")
-			}
-			root := (&globals{env: g.env, output: g.output, mode: mode}).newRoot()
-			root.SetArgs(line)
-			root.SetOut(cmd.OutOrStdout())
-			root.SetErr(cmd.ErrOrStderr())
-			return root.ExecuteContext(cmd.Context())
-		},
-		HasCommand: func(line []string) (bool, error) {
-			root := newRoot(g.env)
-			found, rest, err := root.Find(line)
-			if err != nil || found != root {
-				return found != root, err
-			}
-			root.FParseErrWhitelist.UnknownFlags = true // the flags belong to "server"
-			if err := root.ParseFlags(rest); err != nil {
-				return false, usageError(err, `see "pyro-cluster config show --help"`)
-			}
-			names := root.Flags().Args()
-			if len(names) > 0 && slices.Contains([]string{".yaml", ".yml"}, filepath.Ext(names[0])) {
-				return false, usageError(fmt.Errorf("unknown command %q", names[0]), `for the settings in a file, give "server --config FILE"`)
-			}
-			return false, subcommandArgs(root, names)
-		},
-		Usage: usageError,
-	})
-	cmd.Args, cmd.RunE = subcommandArgs, showHelp
-	for _, c := range cmd.Commands() {
-		offline(c)
-	}
-	return offline(cmd)
 }
 
 // setting is a flag as "config show" prints it.
@@ -382,28 +243,28 @@ type setting struct {
 // printConfig prints the values of all flags of cmd.
 func (st settingsLoader) printConfig(cmd *cobra.Command) error {
 	var all []setting
-	withOrigins := st.g.mode == settings.ShowOrigins
+	withOrigins := st.env.Mode == env.ModeShowOrigins
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
-		if slices.Contains(unsettable, f.Name) || noted(cmd, foreignNote, f.Name) {
+		if slices.Contains(env.Unsettable, f.Name) || !env.Applies(cmd, f.Name) {
 			return
 		}
 		s := setting{Flag: f.Name, Value: flagText(f)}
 		if withOrigins {
-			s.From = origin(f)
+			s.From = env.Origin(f)
 		}
 		all = append(all, s)
 	})
-	if err := st.g.print(cmd.OutOrStdout(), all, func(w io.Writer) {
+	if err := st.env.Print(cmd.OutOrStdout(), all, func(w io.Writer) {
 		if !withOrigins {
-			row(w, "FLAG", "VALUE")
+			env.Row(w, "FLAG", "VALUE")
 			for _, s := range all {
-				row(w, s.Flag, s.Value)
+				env.Row(w, s.Flag, s.Value)
 			}
 			return
 		}
-		row(w, "FLAG", "VALUE", "FROM")
+		env.Row(w, "FLAG", "VALUE", "FROM")
 		for _, s := range all {
-			row(w, s.Flag, s.Value, s.From)
+			env.Row(w, s.Flag, s.Value, s.From)
 		}
 	}); err != nil {
 		return err
@@ -425,11 +286,11 @@ func flagText(f *pflag.Flag) string {
 func (st settingsLoader) unknownVariables(root *cobra.Command) []string {
 	var known []string
 	for _, name := range variables(root) {
-		known = append(known, strings.TrimPrefix(name, variablePrefix)) // the prefix would make all names look similar
+		known = append(known, strings.TrimPrefix(name, env.VariablePrefix)) // the prefix would make all names look similar
 	}
 	var lines []string
-	for _, name := range slices.Sorted(maps.Keys(st.g.env.variables)) {
-		if own, ok := strings.CutPrefix(name, variablePrefix); ok && !slices.Contains(known, own) {
+	for _, name := range slices.Sorted(maps.Keys(st.env.Machine.Variables)) {
+		if own, ok := strings.CutPrefix(name, env.VariablePrefix); ok && !slices.Contains(known, own) {
 			lines = append(lines, fmt.Sprintf("%s sets nothing: %s", name, didYouMean(own, known, "there is no such flag")))
 		}
 	}
@@ -440,14 +301,14 @@ func (st settingsLoader) unknownVariables(root *cobra.Command) []string {
 func variables(cmd *cobra.Command) []string {
 	var names []string
 	add := func(f *pflag.Flag) {
-		if !slices.Contains(unsettable, f.Name) {
-			names = append(names, variable(cmd, f.Name))
+		if !slices.Contains(env.Unsettable, f.Name) {
+			names = append(names, env.Variable(cmd, f.Name))
 		}
 	}
 	if cmd.HasParent() {
 		cmd.LocalNonPersistentFlags().VisitAll(add)
 	} else {
-		names = append(names, newContractVariable)
+		names = append(names, env.NewContractVariable)
 		names = append(names, serveenv.Names()...)
 		cmd.PersistentFlags().VisitAll(add)
 	}

@@ -4,11 +4,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"reflect"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 )
 
 // TestSettings: the command line counts more than variables, these more than a file, that more than
@@ -55,7 +56,7 @@ func TestSettings(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			args := append([]string{"config", "show", "--origin"}, strings.Fields(strings.ReplaceAll(c.args, "FILE", file))...)
-			r := cliIn(t, environment{variables: c.vars, configDir: home}, "", args...)
+			r := cliIn(t, env.Machine{Variables: c.vars, ConfigDir: home}, "", args...)
 			var got []string
 			for line := range strings.Lines(r.stdout) {
 				if line = strings.Join(strings.Fields(line), " "); !strings.HasSuffix(line, " default") && line != "FLAG VALUE FROM" {
@@ -66,7 +67,7 @@ func TestSettings(t *testing.T) {
 			if c.name == "nothing is set" {
 				want = []string{"context dev command line", "ns d:1 context dev", "timeout 3s context dev"}
 			}
-			if r.code != exitOK || !slices.Equal(got, want) {
+			if r.code != env.ExitOK || !slices.Equal(got, want) {
 				t.Errorf("exit %d, stderr %q\n got %q\nwant %q", r.code, r.stderr, got, want)
 			}
 		})
@@ -115,13 +116,13 @@ func TestBadSettings(t *testing.T) {
 			writeFile(t, file, c.file)
 			args = append(args, "--config", file)
 		}
-		r := cliIn(t, environment{variables: c.vars, configDir: c.home}, "", args...)
+		r := cliIn(t, env.Machine{Variables: c.vars, ConfigDir: c.home}, "", args...)
 		got := strings.ReplaceAll(strings.TrimPrefix(r.stderr, "pyro-cluster: "), file, "FILE")
 		if r.code != c.code || got != c.want+"\n" {
 			t.Errorf("%s, file %q, %v: exit %d, want %d\n got %s\nwant %s", c.args, c.file, c.vars, r.code, c.code, got, c.want)
 		}
 	}
-	r := cliIn(t, environment{variables: map[string]string{"PCLUSTER_N": "x", "PCLUSTER_DATADIR": "x", "PCLUSTER_XYZZY": "", "PCLUSTER_SERVE_ACL": "1", "PCLUSTER_NEW_CONTRACT": "1"}}, "", "config", "show", "version")
+	r := cliIn(t, env.Machine{Variables: map[string]string{"PCLUSTER_N": "x", "PCLUSTER_DATADIR": "x", "PCLUSTER_XYZZY": "", "PCLUSTER_SERVE_ACL": "1", "PCLUSTER_NEW_CONTRACT": "1"}}, "", "config", "show", "version")
 	if want := "PCLUSTER_DATADIR sets nothing: did you mean \"DATA_DIR\"?\nPCLUSTER_N sets nothing: did you mean \"NS\"?\n" +
 		"PCLUSTER_XYZZY sets nothing: there is no such flag\n"; r.stderr != want {
 		t.Errorf("unknown variables: got %q, want %q", r.stderr, want)
@@ -167,7 +168,7 @@ func TestNodeOfThisMachine(t *testing.T) {
 		{"missing.yaml", "config show serve", 2, "", "pyro-cluster: config show: unknown command \"serve\": did you mean \"server\"?\n"},
 		{"missing.yaml", "config show --help", 0, "pyro-cluster config show [--origin] [COMMAND] [FLAGS]", ""},
 	} {
-		r := cliIn(t, environment{nodeFile: filepath.Join(dir, row.file)}, "", strings.Fields(strings.ReplaceAll(row.args, "DIR", dir))...)
+		r := cliIn(t, env.Machine{NodeFile: filepath.Join(dir, row.file)}, "", strings.Fields(strings.ReplaceAll(row.args, "DIR", dir))...)
 		var lines []string
 		for line := range strings.Lines(strings.ReplaceAll(r.stdout, dir, "DIR")) {
 			lines = append(lines, strings.TrimSuffix(strings.Join(strings.Fields(line), " "), ","))
@@ -201,7 +202,7 @@ func TestManual(t *testing.T) {
 func TestContexts(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	env := environment{variables: map[string]string{"PYRO_NS_HOST": "elsewhere"}, configDir: filepath.Join(dir, "config", "pyro-cluster")}
+	machine := env.Machine{Variables: map[string]string{"PYRO_NS_HOST": "elsewhere"}, ConfigDir: filepath.Join(dir, "config", "pyro-cluster")}
 	secret := filepath.Join(dir, "secret")
 	writeFile(t, secret, "tiger\n")
 	here, err := os.Getwd()
@@ -236,39 +237,23 @@ func TestContexts(t *testing.T) {
 		{"__complete context use p", 0, "prod\n:4\n", "Completion ended with directive: ShellCompDirectiveNoFileComp\n"},
 		{"__complete ns list --context=", 0, "prod\n:4\n", "Completion ended with directive: ShellCompDirectiveNoFileComp\n"},
 	} {
-		if r := cliIn(t, env, "", strings.Fields(s.args)...); r.code != s.code || r.stdout != s.stdout || r.stderr != s.stderr {
+		if r := cliIn(t, machine, "", strings.Fields(s.args)...); r.code != s.code || r.stdout != s.stdout || r.stderr != s.stderr {
 			t.Errorf("%s: exit %d, want %d\nstdout %q\n  want %q\nstderr %q\n  want %q", s.args, r.code, s.code, r.stdout, s.stdout, r.stderr, s.stderr)
 		}
 	}
-	info, err := os.Stat(filepath.Join(env.configDir, "contexts.yaml"))
+	info, err := os.Stat(filepath.Join(machine.ConfigDir, "contexts.yaml"))
 	if err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("the file: got %v, %v, want mode 0600", info, err)
 	}
-	if text, err := os.ReadFile(filepath.Join(env.configDir, "contexts.yaml")); err != nil || strings.Contains(string(text), "tiger") {
+	if text, err := os.ReadFile(filepath.Join(machine.ConfigDir, "contexts.yaml")); err != nil || strings.Contains(string(text), "tiger") {
 		t.Errorf("the file: got %q, %v, want no secret in it", text, err)
-	}
-}
-
-// TestContextIsForItsNodes: nodes that a context does not name get neither its secret nor its
-// certificates.
-func TestContextIsForItsNodes(t *testing.T) {
-	t.Parallel()
-	g := &globals{secure: security{secretFile: "s", ca: "c"}}
-	if got := g.secureFor([]string{"x:1"}); got != &g.secure {
-		t.Errorf("without a context: got %+v, want what the flags say", got)
-	}
-	g.contextNodes = []string{"a:1", "b:1", "c"}
-	for nodes, want := range map[string]*security{"c:9090": &g.secure, "c:1": {}, "a:1,b:1": &g.secure, "b:1": &g.secure, "a:1,x:1": {}, "x:1": {}} {
-		if got := g.secureFor(strings.Split(nodes, ",")); !reflect.DeepEqual(got, want) {
-			t.Errorf("%s: got %+v, want %+v", nodes, got, want)
-		}
 	}
 }
 
 // TestVariables: no variable means two things.
 func TestVariables(t *testing.T) {
 	t.Parallel()
-	root := newRoot(environment{})
+	root := newRoot(newEnv(env.Machine{}))
 	seen := map[string]bool{}
 	for _, name := range variables(root) {
 		if seen[name] {
@@ -281,7 +266,7 @@ func TestVariables(t *testing.T) {
 // TestSections: the groups of flags and commands in the help name what there is.
 func TestSections(t *testing.T) {
 	t.Parallel()
-	root := newRoot(environment{})
+	root := newRoot(newEnv(env.Machine{}))
 	for path, sections := range flagSections {
 		cmd, _, err := root.Find(strings.Fields(path))
 		if err != nil {
@@ -289,7 +274,7 @@ func TestSections(t *testing.T) {
 		}
 		cmd.InheritedFlags() // merges them
 		if all := flagsOf(cmd); len(all) > len(sections) {
-			t.Errorf("%s: --%s is in no section", path, all[len(all)-1].Flags[0].Name)
+			t.Errorf("%s: --%s is in no section", path, all[len(all)-1].flags[0].Name)
 		}
 		for _, s := range sections {
 			for _, name := range s.names {

@@ -12,9 +12,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/serveenv"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/replicate"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/sidecar"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/conductor"
@@ -31,7 +31,7 @@ type sidecarFlags struct {
 	drainTimeout time.Duration
 }
 
-func newSidecar(g *globals) *cobra.Command {
+func newSidecar(e *env.Env) *cobra.Command {
 	var f sidecarFlags
 	cmd := &cobra.Command{
 		Use:   "sidecar NAME URI",
@@ -50,18 +50,18 @@ With --state, the sidecar also waits for its server's running calls at shutdown.
 /readyz returns 200 while the nodes can reach the server and, with --state, the server is in sync.  Otherwise it returns 503 with the reason, which is also logged.`,
 		Example: `  pyro-cluster sidecar greeter PYRO:greeter@10.0.0.7:7000 --http-port 8080
   pyro-cluster sidecar bank PYRO:bank@10.0.0.7:7000 --state get_state,set_state`,
-		Args: exactly("NAME", "URI"),
+		Args: env.Exactly("NAME", "URI"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			uri, err := f.serverURI(args[1], g.env.variables[serveenv.PodIP])
+			uri, err := f.serverURI(args[1], e.Machine.Variables[serveenv.PodIP])
 			if err != nil {
 				return err
 			}
 			if err := f.check(cmd, args[0], uri); err != nil {
 				return err
 			}
-			defer asService(cmd)()
-			g.log = slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil))
-			return g.withClient(cmd, func(_ context.Context, c *naming.Client) error { return f.run(cmd, g, c, args[0], uri) })
+			defer env.AsService(cmd)()
+			e.Log = slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil))
+			return e.WithClient(cmd, func(_ context.Context, c *naming.Client) error { return f.run(cmd, e, c, args[0], uri) })
 		},
 	}
 	cmd.Flags().StringSliceVar(&f.state, "state", nil, "make NAME a replicated object; `GET,SET` are the methods that get and set its state")
@@ -70,18 +70,18 @@ With --state, the sidecar also waits for its server's running calls at shutdown.
 	cmd.Flags().BoolVar(&f.newContract, "new-contract", false, "join even if the group's members declare different contracts")
 	cmd.Flags().BoolVar(&f.overwrite, "overwrite", false, "with --state: join even if the server has data of its own; that data is lost")
 	cmd.Flags().DurationVar(&f.drainTimeout, "drain-timeout", 20*time.Second, "with --state: how long to wait for the server's running calls when the sidecar is stopped")
-	return without(cmd, "output")
+	return env.Without(cmd, "output")
 }
 
 // serverURI parses the argument URI, and expands {ip} in its host.
 func (f *sidecarFlags) serverURI(arg, podIP string) (python.URI, error) {
-	uri, err := parseURI(arg)
+	uri, err := env.ParseURI(arg)
 	if err != nil {
 		return uri, err
 	}
 	expanded, err := serveenv.ExpandIP(uri.Host, podIP)
 	if err != nil {
-		return uri, usageError(fmt.Errorf("URI is %s: %w", arg, err), "set "+serveenv.PodIP)
+		return uri, env.UsageError(fmt.Errorf("URI is %s: %w", arg, err), "set "+serveenv.PodIP)
 	}
 	f.httpHost = uri.Host
 	if expanded != uri.Host {
@@ -94,48 +94,43 @@ func (f *sidecarFlags) serverURI(arg, podIP string) (python.URI, error) {
 func (f *sidecarFlags) check(cmd *cobra.Command, name string, uri python.URI) error {
 	switch {
 	case name == "" || strings.ContainsAny(name, "@ "):
-		return usageError(fmt.Errorf("NAME is %q", name), "give a name without spaces and @")
+		return env.UsageError(fmt.Errorf("NAME is %q", name), "give a name without spaces and @")
 	case uri.Protocol != python.ProtocolObject || uri.Host == "" || net.ParseIP(uri.Host).IsUnspecified():
-		return usageError(fmt.Errorf("URI is %s", uri), "give PYRO:object@host:port, with a host that the nodes can reach")
+		return env.UsageError(fmt.Errorf("URI is %s", uri), "give PYRO:object@host:port, with a host that the nodes can reach")
 	case cmd.Flags().Changed("state") && (len(f.state) != 2 || slices.Contains(f.state, "")):
-		return usageError(fmt.Errorf("--state is %q", strings.Join(f.state, ",")), "name the method that returns the state and the one that sets it: --state get_state,set_state")
+		return env.UsageError(fmt.Errorf("--state is %q", strings.Join(f.state, ",")), "name the method that returns the state and the one that sets it: --state get_state,set_state")
 	case len(f.state) == 0 && (f.overwrite || cmd.Flags().Changed("drain-timeout")):
-		return usageError(errors.New("--overwrite and --drain-timeout are for a replicated object"), "add --state, or leave them out")
-	case len(f.state) > 0 && f.newContract && origin(cmd.Flags().Lookup("new-contract")) != newContractVariable:
+		return env.UsageError(errors.New("--overwrite and --drain-timeout are for a replicated object"), "add --state, or leave them out")
+	case len(f.state) > 0 && f.newContract && env.Origin(cmd.Flags().Lookup("new-contract")) != env.NewContractVariable:
 		// The variable is tolerated, because it may be set for a whole deployment.  It is harmless
 		// here, since a replica is never refused for its contract.
-		return usageError(errors.New("--new-contract is for groups that are not replicated"), "leave it out")
+		return env.UsageError(errors.New("--new-contract is for groups that are not replicated"), "leave it out")
 	case f.drainTimeout <= 0:
-		return usageError(fmt.Errorf("--drain-timeout is %v", f.drainTimeout), "give a time above zero, such as 20s")
+		return env.UsageError(fmt.Errorf("--drain-timeout is %v", f.drainTimeout), "give a time above zero, such as 20s")
 	case f.httpPort < 0 || f.httpPort > 65535:
-		return usageError(fmt.Errorf("--http-port is %d", f.httpPort), "give a port from 0 to 65535")
+		return env.UsageError(fmt.Errorf("--http-port is %d", f.httpPort), "give a port from 0 to 65535")
 	}
 	return checkTTL("ttl", f.ttl)
 }
 
-func (f *sidecarFlags) run(cmd *cobra.Command, g *globals, c *naming.Client, name string, uri python.URI) error {
-	proxy, err := g.objectProxy()
+func (f *sidecarFlags) run(cmd *cobra.Command, e *env.Env, c *naming.Client, name string, uri python.URI) error {
+	proxy, err := e.ObjectProxy()
 	if err != nil {
 		return err
 	}
-	s := &sidecar.Sidecar{Group: name, Server: uri, Proxy: proxy, Names: c, NewContract: f.newContract, TTL: f.ttl, Timeout: g.timeout, Logger: g.log}
+	s := &sidecar.Sidecar{Group: name, Server: uri, Proxy: proxy, Names: c, NewContract: f.newContract, TTL: f.ttl, Timeout: e.Timeout, Logger: e.Log}
 	if len(f.state) == 2 {
 		// The group needs another name than the object.  Otherwise clients would call the server
 		// directly until the object exists.
 		s.Group = name + ".members"
 		d := conductor.Definition{Get: f.state[0], Set: f.state[1], Mode: conductor.ModePrimary, Group: s.Group}
-		replicator := replicate.Program{Usage: usageError, Ask: func(cmd *cobra.Command, ask func(context.Context, []string, core.ProxyOptions) error) error {
-			return g.withNodes(cmd, func(ctx context.Context, _ []string, proxy core.ProxyOptions) error {
-				return ask(ctx, s.Names.Addresses(), proxy) // the configured nodes may have been replaced
-			})
-		}}
-		s.Object = replicator.Member(cmd, name, d, uri)
+		s.Object = replicate.Member(e, cmd, c, name, d, uri)
 		s.Get, s.Overwrite, s.DrainTimeout = d.Get, f.overwrite, f.drainTimeout
 	}
 	if f.httpPort != 0 {
 		ln, err := net.Listen("tcp", join(f.httpHost, f.httpPort))
 		if err != nil {
-			return bindError(err, "--http-port")
+			return env.BindError(err, "--http-port")
 		}
 		defer serveProbes(ln, s.Ready)()
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/tier"
@@ -25,9 +26,9 @@ func startSidecar(t *testing.T, ns string, flags ...string) sidecarPod {
 	return sidecarPod{start(t, append(args, flags...)...), port}
 }
 
-func (p sidecarPod) startServer(env ...string) (kill func()) {
+func (p sidecarPod) startServer(variables ...string) (kill func()) {
 	server := exec.Command(e2e.Python(p.t), "../../examples/replicated/bank.py", "localhost", strconv.Itoa(p.port))
-	server.Env = append(server.Environ(), env...)
+	server.Env = append(server.Environ(), variables...)
 	if err := server.Start(); err != nil {
 		p.t.Fatal(err)
 	}
@@ -69,7 +70,7 @@ func TestSidecarGroup(t *testing.T) {
 	p.await("503 not ready: the nodes cannot reach")
 	p.startServer()
 	p.await("200 ok")
-	if r := p.stop(); r.code != exitOK {
+	if r := p.stop(); r.code != env.ExitOK {
 		t.Errorf("stop: got %+v", r)
 	}
 	wantNoGroup("after the sidecar has stopped")
@@ -195,7 +196,7 @@ func TestSidecarUsage(t *testing.T) {
 		"bank PYRO:bank@localhost:1 --ttl=0":          "--ttl is",
 		"bank PYRO:bank@localhost:1 --http-port=-1":   "--http-port is",
 	} {
-		if r := cli(t, strings.Fields("sidecar "+args)...); r.code != exitUsage || !strings.Contains(r.stderr, want) {
+		if r := cli(t, strings.Fields("sidecar "+args)...); r.code != env.ExitUsage || !strings.Contains(r.stderr, want) {
 			t.Errorf("%s: got %+v, want a usage error with %q", args, r, want)
 		}
 	}

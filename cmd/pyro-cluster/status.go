@@ -8,11 +8,12 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-func newClusterStatus(g *globals) *cobra.Command {
+func newClusterStatus(e *env.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "status",
 		Short: "Check the health of the cluster, and suggest fixes",
@@ -24,22 +25,22 @@ Without a quorum, writes and linearizable reads fail.
 
 "pyro-cluster status" and "pyro-cluster cluster status" are the same command.`,
 		Example: "  pyro-cluster cluster status\n  pyro-cluster cluster status -o json",
-		Args:    exactly(),
+		Args:    env.Exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return g.withClient(cmd, func(ctx context.Context, c *naming.Client) error {
+			return e.WithClient(cmd, func(ctx context.Context, c *naming.Client) error {
 				rows, noQuorum := nodeHealth(ctx, c)
 				if rows == nil {
 					return noQuorum
 				}
 				s := diagnosis.Assemble(ctx, c, rows, noQuorum == nil)
-				if err := g.print(cmd.OutOrStdout(), s, func(w io.Writer) { printStatus(w, s) }); err != nil || s.OK {
+				if err := e.Print(cmd.OutOrStdout(), s, func(w io.Writer) { printStatus(w, s) }); err != nil || s.OK {
 					return err
 				}
-				code := exitFailed
+				code := env.ExitFailed
 				if s.MayFail < 0 {
-					code = exitUnreachable
+					code = env.ExitUnreachable
 				}
-				return &failure{code: code, err: errors.New(s.Summary)}
+				return env.Fail(code, errors.New(s.Summary), "")
 			})
 		},
 	}
@@ -50,9 +51,9 @@ func printStatus(w io.Writer, s *diagnosis.Status) {
 		fmt.Fprintln(w, s.Summary)
 	}
 	for _, p := range s.Causes() {
-		fmt.Fprintf(w, "%s.\n    %s.\n", oneLine(p.What), oneLine(p.Do))
+		fmt.Fprintf(w, "%s.\n    %s.\n", env.OneLine(p.What), env.OneLine(p.Do))
 	}
 	for _, note := range s.Notes {
-		fmt.Fprintln(w, oneLine(note)+".")
+		fmt.Fprintln(w, env.OneLine(note)+".")
 	}
 }

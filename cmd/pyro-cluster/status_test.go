@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 )
 
@@ -39,16 +40,16 @@ func TestNodesFail(t *testing.T) {
 			return "as wanted"
 		})
 	}
-	status("of three nodes", exitOK, "All is well")
+	status("of three nodes", env.ExitOK, "All is well")
 	nodes[2].stop()
-	status("without one node", exitFailed, "node2")
+	status("without one node", env.ExitFailed, "node2")
 	nodes[1].stop()
-	status("without a quorum", exitUnreachable, "No quorum")
+	status("without a quorum", env.ExitUnreachable, "No quorum")
 
 	if got := must(t, "ns", "lookup", "bank", "--ns", ns); got != bank {
 		t.Errorf("a lookup that leaves the choice to the node: got %q, want %q", got, bank)
 	}
-	if r := cli(t, "ns", "lookup", "bank", "--consistency", "linearizable", "--timeout", "300ms", "--ns", ns); r.code != exitUnreachable {
+	if r := cli(t, "ns", "lookup", "bank", "--consistency", "linearizable", "--timeout", "300ms", "--ns", ns); r.code != env.ExitUnreachable {
 		t.Errorf("a linearizable lookup: got %+v, want exit 3", r)
 	}
 }

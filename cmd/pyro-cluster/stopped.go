@@ -14,6 +14,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 )
 
 // stoppedRow is the data directory of a stopped node as it is printed.
@@ -40,9 +41,9 @@ func stoppedRowOf(s *cluster.Stopped) stoppedRow {
 }
 
 func writeStopped(w io.Writer, rows ...stoppedRow) {
-	row(w, "DIR", "NODE", "CLUSTER", "LAST ENTRY", "TERM", "WRITTEN", "NAMES", "REVISION")
+	env.Row(w, "DIR", "NODE", "CLUSTER", "LAST ENTRY", "TERM", "WRITTEN", "NAMES", "REVISION")
 	for _, r := range rows {
-		row(w, r.Dir, r.Node, r.Cluster, r.Last, r.Term, r.written(), r.Names, r.Revision)
+		env.Row(w, r.Dir, r.Node, r.Cluster, r.Last, r.Term, r.written(), r.Names, r.Revision)
 	}
 }
 
@@ -53,8 +54,8 @@ func (r *stoppedRow) written() string {
 	return r.Written.Format(time.RFC3339)
 }
 
-func newFsck(g *globals) *cobra.Command {
-	return without(&cobra.Command{
+func newFsck(e *env.Env) *cobra.Command {
+	return env.Without(&cobra.Command{
 		Use:   "fsck DIR",
 		Short: "Check the data directory of a stopped node",
 		Long: `fsck reads a node's entire data directory, and runs the same checks as the node does at startup.  It never changes anything.
@@ -67,14 +68,14 @@ Exit codes:
   5  the data was written by a newer version
   6  the data is damaged; the error message says what to do`,
 		Example: "  pyro-cluster fsck /var/lib/pyro-cluster",
-		Args:    exactly("DIR"),
+		Args:    env.Exactly("DIR"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			s, err := cluster.ReadStopped(args[0])
 			if err != nil {
-				return fileError(err)
+				return env.FileError(err)
 			}
 			r := stoppedRowOf(s)
-			if err := g.print(cmd.OutOrStdout(), r, func(w io.Writer) { writeStopped(w, r) }); err != nil {
+			if err := e.Print(cmd.OutOrStdout(), r, func(w io.Writer) { writeStopped(w, r) }); err != nil {
 				return err
 			}
 			for _, note := range s.Notes() {
@@ -101,7 +102,7 @@ type recovery struct {
 	OldData     string `json:"old_data,omitempty"`
 }
 
-func newRecover(g *globals) *cobra.Command {
+func newRecover(e *env.Env) *cobra.Command {
 	var dryRun bool
 	cmd := &cobra.Command{
 		Use:   "recover DIR [DIR...]",
@@ -115,24 +116,24 @@ If you give the directories of several nodes, recover uses the one with the late
   pyro-cluster recover /var/lib/pyro-cluster`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return usageError(errors.New("got 0 arguments, want DIR [DIR...]"), seeHelp(cmd))
+				return env.UsageError(errors.New("got 0 arguments, want DIR [DIR...]"), env.SeeHelp(cmd))
 			}
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r, err := planRecovery(args)
 			if err != nil {
-				return fileError(err)
+				return env.FileError(err)
 			}
 			r.DryRun = dryRun
 			if !dryRun {
 				id, old, err := cluster.Recover(r.Chosen)
 				if err != nil {
-					return fileError(err)
+					return env.FileError(err)
 				}
 				r.Node, r.Cluster, r.OldData = id.Node, id.Cluster, old
 			}
-			if err := g.print(cmd.OutOrStdout(), r, func(w io.Writer) { writeStopped(w, r.Directories...) }); err != nil || g.output == "json" {
+			if err := e.Print(cmd.OutOrStdout(), r, func(w io.Writer) { writeStopped(w, r.Directories...) }); err != nil || e.IsJSON() {
 				return err
 			}
 			_, err = fmt.Fprint(cmd.OutOrStdout(), "\n", r.explain())
@@ -140,7 +141,7 @@ If you give the directories of several nodes, recover uses the one with the late
 		},
 	}
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "show what would be lost, without changing anything")
-	return without(cmd, "ns", "timeout")
+	return env.Without(cmd, "ns", "timeout")
 }
 
 // planRecovery compares the directories.
@@ -153,7 +154,7 @@ func planRecovery(dirs []string) (*recovery, error) {
 			return nil, err
 		}
 		if s.Cluster != "" && len(all) > 0 && s.Cluster != all[0].Cluster {
-			return nil, usageError(fmt.Errorf("%s is of cluster %s, and %s of %s", s.Dir, s.Cluster, all[0].Dir, all[0].Cluster), "give directories of one cluster")
+			return nil, env.UsageError(fmt.Errorf("%s is of cluster %s, and %s of %s", s.Dir, s.Cluster, all[0].Dir, all[0].Cluster), "give directories of one cluster")
 		}
 		all, r.Directories = append(all, s), append(r.Directories, stoppedRowOf(s))
 	}
@@ -181,7 +182,7 @@ func chooseDirectory(all []*cluster.Stopped) (*cluster.Stopped, error) {
 	fuller := slices.IndexFunc(all, func(s *cluster.Stopped) bool { return s.BadSegments < best.BadSegments })
 	if fuller >= 0 && best.View.IsFull(best.Node) {
 		err := fmt.Errorf("%s has the latest entry, but its disk was full, and it lacks events that %s may have", best.Dir, all[fuller].Dir)
-		return nil, usageError(err, "give only the directory to recover from; --dry-run says what each would lose")
+		return nil, env.UsageError(err, "give only the directory to recover from; --dry-run says what each would lose")
 	}
 	return best, nil
 }

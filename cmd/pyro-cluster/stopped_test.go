@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/tier"
 )
 
@@ -15,7 +16,7 @@ func TestFsckAndRecover(t *testing.T) {
 	dir := t.TempDir()
 	node, ns := startNode(t, dir)
 	must(t, "ns", "register", "bank", "PYRO:bank@localhost:7000", "--ns", ns)
-	if r := cli(t, "fsck", dir); r.code != exitFailed || !strings.Contains(r.stderr, "used by another process") {
+	if r := cli(t, "fsck", dir); r.code != env.ExitFailed || !strings.Contains(r.stderr, "used by another process") {
 		t.Errorf("while the node runs: exit %d, %s", r.code, r.stderr)
 	}
 	node.stop()
@@ -39,11 +40,11 @@ func TestFsckAndRecover(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, command := range []string{"fsck", "recover"} {
-		if r := cli(t, command, dir); r.code != exitDamaged || !strings.Contains(r.stderr, "raft.db") {
+		if r := cli(t, command, dir); r.code != env.ExitDamaged || !strings.Contains(r.stderr, "raft.db") {
 			t.Errorf("%s of a damaged directory: exit %d, %s", command, r.code, r.stderr)
 		}
 	}
-	if r := cli(t, "fsck", t.TempDir()); r.code != exitNotFound {
+	if r := cli(t, "fsck", t.TempDir()); r.code != env.ExitNotFound {
 		t.Errorf("fsck of an empty directory: exit %d, %s", r.code, r.stderr)
 	}
 }

@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 )
 
 // unpack returns the files of a bundle by their names.
@@ -69,7 +71,7 @@ func TestSupportBundle(t *testing.T) {
 		if hide {
 			args = append(args, "--hide-names")
 		}
-		if r := cli(t, args...); r.code != exitOK || r.stderr != "" {
+		if r := cli(t, args...); r.code != env.ExitOK || r.stderr != "" {
 			t.Fatalf("got %+v", r)
 		}
 		files := unpack(t, file)
@@ -91,7 +93,7 @@ func TestSupportBundle(t *testing.T) {
 			}
 		}
 	}
-	if r := cli(t, append([]string{"support", "bundle", filepath.Join(dir, "a.tar.gz")}, ns...)...); r.code != exitUsage {
+	if r := cli(t, append([]string{"support", "bundle", filepath.Join(dir, "a.tar.gz")}, ns...)...); r.code != env.ExitUsage {
 		t.Errorf("a file that exists: got %+v", r)
 	}
 }
@@ -101,7 +103,7 @@ func TestSupportBundleWithoutNodes(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "a.tar.gz")
 	r := cli(t, "support", "bundle", file, "--ns", "localhost:1", "--timeout", "300ms")
-	if r.code != exitUnreachable || !strings.Contains(r.stderr, "missing: nodes.json: ") || !strings.HasSuffix(r.lastLine(), hintReach) {
+	if r.code != env.ExitUnreachable || !strings.Contains(r.stderr, "missing: nodes.json: ") || !strings.HasSuffix(r.lastLine(), "check --ns, and that a quorum of the nodes runs") {
 		t.Errorf("got %+v, want what is missing", r)
 	}
 	files := unpack(t, file)

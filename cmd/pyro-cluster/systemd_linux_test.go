@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 )
 
 // TestSystemd follows the notifications of a node from its start to its end.
@@ -19,11 +21,11 @@ func TestSystemd(t *testing.T) {
 	}
 	defer socket.Close()
 	socket.SetDeadline(time.Now().Add(deadline))
-	env := environment{variables: map[string]string{"NOTIFY_SOCKET": socket.LocalAddr().String()}}
+	machine := env.Machine{Variables: map[string]string{"NOTIFY_SOCKET": socket.LocalAddr().String()}}
 	ctx, stop := context.WithCancel(t.Context())
 	args := append(oneNode(t.TempDir()), "--quorum-wait", "10m")
 	stopped := make(chan error, 1)
-	go func() { stopped <- run(ctx, env, args, strings.NewReader(""), io.Discard, io.Discard) }()
+	go func() { stopped <- run(ctx, machine, args, strings.NewReader(""), io.Discard, io.Discard) }()
 	defer func() {
 		stop()
 		if err := <-stopped; err != nil {

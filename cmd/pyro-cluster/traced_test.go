@@ -18,6 +18,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/otlp"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 )
@@ -117,12 +118,12 @@ print(Pyro.Proxy("PYRO:relayer@" + sys.argv[1]).hello("Irmen"), Pyro.locate_ns(h
 	if want := "Hello, Irmen relayer\n"; err != nil || string(out) != want {
 		t.Fatalf("got %q, %v, want %q", out, err, want)
 	}
-	if got, want := cliIn(t, environment{variables: map[string]string{"TRACEPARENT": "00-" + trace + "-00000000000000aa-01"}}, "",
+	if got, want := cliIn(t, env.Machine{Variables: map[string]string{"TRACEPARENT": "00-" + trace + "-00000000000000aa-01"}}, "",
 		"call", "PYRONAME:greeter", "hello", "Guido", "--ns", ns, "--otlp", c.URL), "Hello, Guido\n"; got.stdout != want {
 		t.Errorf("call: got %+v, want %q", got, want)
 	}
 	spans.Stop() // sends the last ones, as the node does
-	if r := node.stop(); r.code != exitOK {
+	if r := node.stop(); r.code != env.ExitOK {
 		t.Fatalf("node: %+v", r)
 	}
 	const want = `server relayer/hello
@@ -153,12 +154,12 @@ func TestTracingByStandardVariables(t *testing.T) {
 		"OTEL_EXPORTER_OTLP_ENDPOINT": c.URL,
 		"TRACEPARENT":                 "00-0af7651916cd43dd8448eb211c80319c-" + parent + "-01",
 	}
-	if r := cliIn(t, environment{variables: variables}, "", "version"); r.code != exitOK || c.below(parent, "") != "internal pyro-cluster version\n" {
+	if r := cliIn(t, env.Machine{Variables: variables}, "", "version"); r.code != env.ExitOK || c.below(parent, "") != "internal pyro-cluster version\n" {
 		t.Errorf("got %+v, and the spans %q", r, c.below(parent, ""))
 	}
 	// Variables that were meant for other programs must not keep a node from starting.
 	variables["OTEL_EXPORTER_OTLP_PROTOCOL"] = "grpc"
-	if r := cliIn(t, environment{variables: variables}, "", "version"); r.code != exitOK || !strings.Contains(r.stderr, "tracing is off: OTEL_EXPORTER_OTLP_PROTOCOL") {
+	if r := cliIn(t, env.Machine{Variables: variables}, "", "version"); r.code != env.ExitOK || !strings.Contains(r.stderr, "tracing is off: OTEL_EXPORTER_OTLP_PROTOCOL") {
 		t.Errorf("got %+v, want a warning", r)
 	}
 }

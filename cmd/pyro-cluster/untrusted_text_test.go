@@ -8,6 +8,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 )
 
 // turnsRed is text that a terminal would obey.
@@ -87,7 +88,7 @@ func TestConfigShowHidesCredentials(t *testing.T) {
 		}
 	}
 	for _, value := range []string{"https://joe:hunter2%@host", "joe:hunter2@host:4318:1"} {
-		if r := cli(t, "ns", "list", "--otlp", value); r.code != exitUsage || strings.Contains(r.stderr, "hunter2") {
+		if r := cli(t, "ns", "list", "--otlp", value); r.code != env.ExitUsage || strings.Contains(r.stderr, "hunter2") {
 			t.Errorf("%s: exit %d, %q; want a usage error without the password", value, r.code, r.stderr)
 		}
 	}

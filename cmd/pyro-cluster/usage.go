@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -9,9 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"cmp"
-
-	"github.com/pyro-cluster/pyro-cluster/internal/cli/manual"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 )
 
 // section is a titled group of flags or commands in the help.
@@ -21,7 +20,7 @@ type section struct {
 }
 
 // connectionSection has the flags that select a cluster.
-var connectionSection = section{"Connection", append([]string{"ns", "context"}, securityFlags...)}
+var connectionSection = section{"Connection", append([]string{"ns", "context"}, env.SecurityFlags...)}
 
 // flagSections order the flags of commands that have many.
 var flagSections = map[string][]section{
@@ -127,26 +126,32 @@ func (h help) writeFlags(w io.Writer, cmd *cobra.Command) {
 	for _, s := range flagsOf(cmd) {
 		part := pflag.NewFlagSet("", pflag.ContinueOnError)
 		part.SortFlags = false
-		for _, f := range s.Flags {
+		for _, f := range s.flags {
 			part.AddFlag(f)
 		}
-		h.paragraph(w, s.Title+":")
+		h.paragraph(w, s.title+":")
 		fmt.Fprintln(w, reflow(strings.TrimSuffix(part.FlagUsages(), "\n"), h.width))
 	}
 	for _, name := range []string{"ns", "data-dir"} {
-		if cmd.Flag(name) != nil && settable(cmd, name) && !cmd.HasSubCommands() {
-			h.paragraph(w, fmt.Sprintf(`You can also set flags with environment variables: %s sets --%s.  Put "config show --origin" in front of the command to see each setting and its source.`, variable(cmd, name), name))
+		if cmd.Flag(name) != nil && env.Settable(cmd, name) && !cmd.HasSubCommands() {
+			h.paragraph(w, fmt.Sprintf(`You can also set flags with environment variables: %s sets --%s.  Put "config show --origin" in front of the command to see each setting and its source.`, env.Variable(cmd, name), name))
 		}
 	}
 }
 
+// flagGroup is a group of flags under a title.
+type flagGroup struct {
+	title string
+	flags []*pflag.Flag
+}
+
 // flagsOf returns the flags that apply to a command, grouped as in its help.
-func flagsOf(cmd *cobra.Command) (all []manual.Section) {
+func flagsOf(cmd *cobra.Command) (all []flagGroup) {
 	var names []string
 	flags := cmd.Flags()
 	flags.AddFlagSet(cmd.InheritedFlags())
 	flags.VisitAll(func(f *pflag.Flag) {
-		if !f.Hidden && !noted(cmd, foreignNote, f.Name) {
+		if !f.Hidden && env.Applies(cmd, f.Name) {
 			names = append(names, f.Name)
 		}
 	})
@@ -162,9 +167,9 @@ func flagsOf(cmd *cobra.Command) (all []manual.Section) {
 		sections = []section{{"Flags", own}, connectionSection}
 	}
 	for _, s := range inSections(names, sections, "General") {
-		part := manual.Section{Title: s.title}
+		part := flagGroup{title: s.title}
 		for _, name := range s.names {
-			part.Flags = append(part.Flags, flags.Lookup(name))
+			part.flags = append(part.flags, flags.Lookup(name))
 		}
 		all = append(all, part)
 	}

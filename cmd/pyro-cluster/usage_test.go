@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testcert"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 )
@@ -248,7 +249,7 @@ func TestErrors(t *testing.T) {
 			if c.want != "" && line != c.want {
 				t.Errorf("%q:\n got %s\nwant %s", c.args, line, c.want)
 			}
-			if c.code == exitUsage && strings.Count(r.stderr, "\n") != 1 {
+			if c.code == env.ExitUsage && strings.Count(r.stderr, "\n") != 1 {
 				t.Errorf("%q: stderr has more than one line: %q", c.args, r.stderr)
 			}
 		})

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/versions"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 )
 
 // version overrides [versions.Product], for a build with -ldflags "-X main.version=v1.2.3".
@@ -30,25 +31,25 @@ func commit() string {
 	return ""
 }
 
-func newVersion(g *globals) *cobra.Command {
+func newVersion(e *env.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:     "version",
 		Short:   "Print the version",
 		Example: "  pyro-cluster version\n  pyro-cluster version -o json",
-		Args:    exactly(),
-		RunE:    g.printVersion,
+		Args:    env.Exactly(),
+		RunE:    func(cmd *cobra.Command, _ []string) error { return printVersion(e, cmd) },
 	}
 }
 
 // printVersion is both "version" and --version.
-func (g *globals) printVersion(cmd *cobra.Command, _ []string) error {
+func printVersion(e *env.Env, cmd *cobra.Command) error {
 	v := struct {
 		Version  string `json:"version"`
 		Go       string `json:"go"`
 		Platform string `json:"platform"`
 		Commit   string `json:"commit,omitempty"`
 	}{programVersion(), runtime.Version(), runtime.GOOS + "/" + runtime.GOARCH, commit()}
-	return g.print(cmd.OutOrStdout(), v, func(w io.Writer) {
+	return e.Print(cmd.OutOrStdout(), v, func(w io.Writer) {
 		fmt.Fprintf(w, "pyro-cluster %s %s %s\n", v.Version, v.Go, v.Platform)
 	})
 }

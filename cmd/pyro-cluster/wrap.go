@@ -1,9 +1,13 @@
 package main
 
 import (
+	"cmp"
 	"regexp"
+	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 )
 
 const (
@@ -66,3 +70,9 @@ func wrap(first, indent, text string, width int) string {
 }
 
 func columns(s string) int { return utf8.RuneCountInString(s) }
+
+// helpColumns returns the width of help texts.  As in other programs, COLUMNS overrides the terminal.
+func helpColumns(machine env.Machine) int {
+	n, _ := strconv.Atoi(machine.Variables["COLUMNS"]) // 0 if it is no number
+	return min(max(cmp.Or(max(n, 0), machine.TerminalColumns, defaultColumns), minColumns), maxColumns)
+}

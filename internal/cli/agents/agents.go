@@ -1,6 +1,4 @@
 // Package agents has the command "agent" and its subcommands.
-//
-// This package is a part of the command pyro-cluster, and not a library.
 package agents
 
 import (
@@ -18,69 +16,38 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/agents"
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/events"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/authn"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// Program holds the dependencies that the main program supplies.
-type Program struct {
-	// Names and Topics return clients of the nodes that the flags name, and Proxy how to connect to
-	// servers.
-	Names  func() (*naming.Client, error)
-	Topics func() (*events.Client, error)
-	Proxy  func() (core.ProxyOptions, error)
-	// HostProxy returns how to connect to a host.  HasSecret reports whether there is a secret for
-	// the nodes.
-	HostProxy func(host python.URI) (core.ProxyOptions, error)
-	HasSecret func() bool
-	// Serve applies the security flags to the daemon of a host.
-	Serve func(clientCA string, opts *core.DaemonOptions) error
-	// Ask runs f with a client and a context that ends after --timeout, and returns its error as
-	// the program reports it.
-	Ask func(cmd *cobra.Command, f func(ctx context.Context, c *naming.Client) error) error
-	// Print writes value as JSON, or calls table for the human-readable form, with tabs between cells.
-	Print func(w io.Writer, value any, table func(w io.Writer)) error
-	// Row writes a line of such a table.
-	Row func(w io.Writer, cells ...any)
-	// Value parses a command-line argument, and Result prints the result of a call.
-	Value  func(arg string) any
-	Result func(ctx context.Context, w io.Writer, v any) error
-	// Text returns a text without control characters.
-	Text func(s string) string
-	// Usage returns a usage error with a hint.  Bind adds the flag for the address to a failure to
-	// listen.
-	Usage func(err error, hint string) error
-	Bind  func(err error, flag string) error
-	// Exactly checks the number of arguments.  Without refuses global flags that mean nothing to a
-	// command.
-	Exactly func(names ...string) cobra.PositionalArgs
-	Without func(cmd *cobra.Command, flags ...string) *cobra.Command
-	// Service prepares a long-running command for the loss of its terminal.
-	Service func(cmd *cobra.Command) (flush func())
+const help = `agent sends programs to other machines.  These programs, called agents, do their work there and then move on by themselves, taking their
+results with them.
+
+An agent is a WebAssembly module.  It cannot access anything on its host except the objects that its signer allows it to call.  If a host
+crashes, the agent resumes on another host from its last saved state.  See docs/agents.md.`
+
+// Command returns the command "agent".
+func Command(e *env.Env) *cobra.Command {
+	return env.NewGroup("agent", "Run mobile agents: WebAssembly programs that move between machines", help,
+		newHost(e), newKeygen(e), newSign(e), newSend(e), newList(e), newWhere(e), newCall(e),
+		newTakeBack(e, "recall", "End an agent after its current visit, and print its state", `recall ends an agent once it has finished its current visit to a host, and prints its state.  The state is kept for a day.`, agents.Client.Recall),
+		newTakeBack(e, "end", "End an agent immediately", `end stops an agent wherever it is, prints its last saved state, and deletes the agent.`, agents.Client.End),
+		newRun(e))
 }
 
-// Commands returns the commands below "agent".
-func Commands(p Program) []*cobra.Command {
-	return []*cobra.Command{
-		p.host(), p.keygen(), p.sign(), p.send(), p.list(), p.where(), p.call(),
-		p.takeBack("recall", "End an agent after its current visit, and print its state", `recall ends an agent once it has finished its current visit to a host, and prints its state.  The state is kept for a day.`, agents.Client.Recall),
-		p.takeBack("end", "End an agent immediately", `end stops an agent wherever it is, prints its last saved state, and deletes the agent.`, agents.Client.End),
-		p.run(),
-	}
-}
-
-func (p Program) keygen() *cobra.Command {
-	return p.Without(&cobra.Command{
+func newKeygen(e *env.Env) *cobra.Command {
+	return env.Without(&cobra.Command{
 		Use:   "keygen NAME",
 		Short: "Generate a key for signing agents",
 		Long: `keygen writes a private key to NAME.key, and the public key, as one line, to NAME.pub.  Add that line to the file that you pass to
 "agent host --signers".  Anyone who has the private key can send agents under this name.`,
 		Example: "  pyro-cluster agent keygen joe",
-		Args:    p.Exactly("NAME"),
+		Args:    env.Exactly("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			key, err := agents.NewKey(args[0])
 			if err != nil || strings.ContainsAny(args[0], `/\`) {
-				return p.Usage(cmp.Or(err, fmt.Errorf("%q is no name for a file", args[0])), "give a name such as joe")
+				return env.UsageError(cmp.Or(err, fmt.Errorf("%q is no name for a file", args[0])), "give a name such as joe")
 			}
 			private, err := key.MarshalText()
 			if err != nil {
@@ -119,15 +86,15 @@ func (s *signing) add(cmd *cobra.Command) {
 	cmd.Flags().StringSliceVar(&s.may, "may", nil, "permissions of the agent, as `call:NAME.METHOD,...`; * matches any text")
 }
 
-// read returns a signed module.
-func (p Program) read(path string, s *signing) ([]byte, error) {
+// readModule returns a signed module.
+func readModule(path string, s *signing) ([]byte, error) {
 	module, err := os.ReadFile(path)
 	if err != nil {
 		return nil, err
 	}
 	if s.key == "" {
 		if len(s.may) > 0 || !agents.IsSigned(module) {
-			return nil, p.Usage(errors.New("--key is missing"), `hosts take signed modules: make a key with "pyro-cluster agent keygen"`)
+			return nil, env.UsageError(errors.New("--key is missing"), `hosts take signed modules: make a key with "pyro-cluster agent keygen"`)
 		}
 		return module, nil
 	}
@@ -137,16 +104,16 @@ func (p Program) read(path string, s *signing) ([]byte, error) {
 	}
 	var key agents.Key
 	if err := key.UnmarshalText(text); err != nil {
-		return nil, p.Usage(fmt.Errorf("--key %s: %w", s.key, err), `give a file that "pyro-cluster agent keygen" has made`)
+		return nil, env.UsageError(fmt.Errorf("--key %s: %w", s.key, err), `give a file that "pyro-cluster agent keygen" has made`)
 	}
 	signed, err := agents.Sign(module, key, s.may...)
 	if err != nil {
-		return nil, p.Usage(fmt.Errorf("%s: %w", path, err), `write --may as call:stock.*, and build modules with GOOS=wasip1 GOARCH=wasm`)
+		return nil, env.UsageError(fmt.Errorf("%s: %w", path, err), `write --may as call:stock.*, and build modules with GOOS=wasip1 GOARCH=wasm`)
 	}
 	return signed, nil
 }
 
-func (p Program) sign() *cobra.Command {
+func newSign(e *env.Env) *cobra.Command {
 	var s signing
 	var out string
 	cmd := &cobra.Command{
@@ -155,12 +122,12 @@ func (p Program) sign() *cobra.Command {
 		Long: `sign writes a signed copy of a module.  The signature includes the agent's permissions.  Any program can then send the signed file to a
 host without having the key, by passing the file's contents to the host's send method.`,
 		Example: "  pyro-cluster agent sign counter.wasm --key joe.key --may 'call:stock.*' --out counter.signed.wasm",
-		Args:    p.Exactly("MODULE"),
+		Args:    env.Exactly("MODULE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if s.key == "" || out == "" {
-				return p.Usage(errors.New("--key or --out is missing"), "say with which key to sign, and where to write the signed module")
+				return env.UsageError(errors.New("--key or --out is missing"), "say with which key to sign, and where to write the signed module")
 			}
-			signed, err := p.read(args[0], &s)
+			signed, err := readModule(args[0], &s)
 			if err != nil {
 				return err
 			}
@@ -169,10 +136,10 @@ host without having the key, by passing the file's contents to the host's send m
 	}
 	s.add(cmd)
 	cmd.Flags().StringVar(&out, "out", "", "write the signed module to this `file`")
-	return p.Without(cmd, "ns", "output", "timeout")
+	return env.Without(cmd, "ns", "output", "timeout")
 }
 
-func (p Program) send() *cobra.Command {
+func newSend(e *env.Env) *cobra.Command {
 	var s signing
 	var to, state, id string
 	cmd := &cobra.Command{
@@ -181,25 +148,25 @@ func (p Program) send() *cobra.Command {
 		Long:  `send signs a module, unless it is already signed, and starts it as an agent on a host.  It prints the agent's id.`,
 		Example: `  GOOS=wasip1 GOARCH=wasm go build -o counter.wasm ./counter
   pyro-cluster agent send counter.wasm --to PYRONAME:site.a --key joe.key --may 'call:stock.*' --state '{"Left": ["site.b"]}'`,
-		Args: p.Exactly("MODULE"),
+		Args: env.Exactly("MODULE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if to == "" {
-				return p.Usage(errors.New("--to is missing"), `say which host gets the agent: "pyro-cluster ns yplookup agents:host" lists them`)
+				return env.UsageError(errors.New("--to is missing"), `say which host gets the agent: "pyro-cluster ns yplookup agents:host" lists them`)
 			}
-			module, err := p.read(args[0], &s)
+			module, err := readModule(args[0], &s)
 			if err != nil {
 				return err
 			}
 			var with any
 			if state != "" {
-				with = p.Value(state)
+				with = env.JSONValue(state)
 			}
-			return p.ask(cmd, func(ctx context.Context, c agents.Client) error {
+			return withAgents(e, cmd, func(ctx context.Context, c agents.Client) error {
 				id, err := c.Send(ctx, strings.TrimPrefix(to, "PYRONAME:"), module, with, id)
 				if err != nil {
 					return err
 				}
-				return p.Print(cmd.OutOrStdout(), map[string]string{"sent": id}, func(w io.Writer) { fmt.Fprintln(w, id) })
+				return e.Print(cmd.OutOrStdout(), map[string]string{"sent": id}, func(w io.Writer) { fmt.Fprintln(w, id) })
 			})
 		},
 	}
@@ -210,61 +177,74 @@ func (p Program) send() *cobra.Command {
 	return cmd
 }
 
-// ask runs f with a client for agents.
-func (p Program) ask(cmd *cobra.Command, f func(ctx context.Context, c agents.Client) error) error {
-	proxy, err := p.Proxy()
+// withAgents runs f with a client for agents.
+func withAgents(e *env.Env, cmd *cobra.Command, f func(ctx context.Context, c agents.Client) error) error {
+	proxy, err := e.ObjectProxy()
 	if err != nil {
 		return err
 	}
-	return p.Ask(cmd, func(ctx context.Context, names *naming.Client) error {
-		return f(ctx, agents.Client{Names: names, Proxy: proxy, ProxyFor: p.HostProxy})
+	proxyFor := func(host python.URI) (core.ProxyOptions, error) { return hostProxy(e, host) }
+	return e.WithClient(cmd, func(ctx context.Context, names *naming.Client) error {
+		return f(ctx, agents.Client{Names: names, Proxy: proxy, ProxyFor: proxyFor})
 	})
 }
 
-func (p Program) list() *cobra.Command {
+// hostProxy returns the options for connections to an agent host.
+func hostProxy(e *env.Env, host python.URI) (core.ProxyOptions, error) {
+	opts, err := e.NodeProxy()
+	if err != nil {
+		return opts, err
+	}
+	if opts, err = authn.ForServer(opts, host); err != nil {
+		return opts, env.UsageError(fmt.Errorf("--secret-file: %w", err), "agent hosts need a secret with 16 bytes or more after the name")
+	}
+	return opts, nil
+}
+
+func newList(e *env.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:     "list",
 		Short:   "List the agents and their locations",
 		Example: "  pyro-cluster agent list",
-		Args:    p.Exactly(),
+		Args:    env.Exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return p.ask(cmd, func(ctx context.Context, c agents.Client) error {
+			return withAgents(e, cmd, func(ctx context.Context, c agents.Client) error {
 				all, err := c.All(ctx)
 				if err != nil {
 					return err
 				}
-				return p.Print(cmd.OutOrStdout(), append([]agents.Agent{}, all...), func(w io.Writer) { p.table(w, all...) })
+				return e.Print(cmd.OutOrStdout(), append([]agents.Agent{}, all...), func(w io.Writer) { writeTable(w, all...) })
 			})
 		},
 	}
 }
 
-func (p Program) table(w io.Writer, all ...agents.Agent) {
-	p.Row(w, "AGENT", "AT", "STATUS", "STEP", "SIGNER", "SAVED", "REASON")
+func writeTable(w io.Writer, all ...agents.Agent) {
+	env.Row(w, "AGENT", "AT", "STATUS", "STEP", "SIGNER", "SAVED", "REASON")
 	for _, a := range all {
-		p.Row(w, p.Text(a.ID), p.Text(a.At), a.Status, a.Step, p.Text(a.Signer), a.Saved.Format(time.DateTime), p.Text(a.Reason))
+		env.Row(w, env.Printable(a.ID), env.Printable(a.At), a.Status, a.Step, env.Printable(a.Signer), a.Saved.Format(time.DateTime), env.Printable(a.Reason))
 	}
 }
 
-func (p Program) where() *cobra.Command {
+func newWhere(e *env.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:     "where AGENT",
 		Short:   "Show the location and status of an agent",
 		Example: "  pyro-cluster agent where k3jx2a6p7qrs",
-		Args:    p.Exactly("AGENT"),
+		Args:    env.Exactly("AGENT"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return p.ask(cmd, func(ctx context.Context, c agents.Client) error {
+			return withAgents(e, cmd, func(ctx context.Context, c agents.Client) error {
 				a, err := c.Find(ctx, args[0])
 				if err != nil {
 					return err
 				}
-				return p.Print(cmd.OutOrStdout(), a, func(w io.Writer) { p.table(w, a) })
+				return e.Print(cmd.OutOrStdout(), a, func(w io.Writer) { writeTable(w, a) })
 			})
 		},
 	}
 }
 
-func (p Program) call() *cobra.Command {
+func newCall(e *env.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:     "call AGENT METHOD [ARG...]",
 		Short:   "Call a method of an agent",
@@ -272,40 +252,40 @@ func (p Program) call() *cobra.Command {
 		Example: "  pyro-cluster agent call k3jx2a6p7qrs total",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) < 2 {
-				return p.Usage(errors.New("want an AGENT and a METHOD"), fmt.Sprintf(`see "%s --help"`, cmd.CommandPath()))
+				return env.UsageError(errors.New("want an AGENT and a METHOD"), env.SeeHelp(cmd))
 			}
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var values []any
 			for _, arg := range args[2:] {
-				values = append(values, p.Value(arg))
+				values = append(values, env.JSONValue(arg))
 			}
-			return p.ask(cmd, func(ctx context.Context, c agents.Client) error {
+			return withAgents(e, cmd, func(ctx context.Context, c agents.Client) error {
 				var result any
 				if err := c.Call(ctx, args[0], args[1], &result, values...); err != nil {
 					return err
 				}
-				return p.Result(ctx, cmd.OutOrStdout(), result)
+				return e.PrintResult(ctx, cmd.OutOrStdout(), result)
 			})
 		},
 	}
 }
 
-func (p Program) takeBack(use, short, long string, f func(agents.Client, context.Context, string, any) error) *cobra.Command {
+func newTakeBack(e *env.Env, use, short, long string, f func(agents.Client, context.Context, string, any) error) *cobra.Command {
 	return &cobra.Command{
 		Use:     use + " AGENT",
 		Short:   short,
 		Long:    long,
 		Example: fmt.Sprintf("  pyro-cluster agent %s k3jx2a6p7qrs", use),
-		Args:    p.Exactly("AGENT"),
+		Args:    env.Exactly("AGENT"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return p.ask(cmd, func(ctx context.Context, c agents.Client) error {
+			return withAgents(e, cmd, func(ctx context.Context, c agents.Client) error {
 				var state any
 				if err := f(c, ctx, args[0], &state); err != nil {
 					return err
 				}
-				return p.Result(ctx, cmd.OutOrStdout(), state)
+				return e.PrintResult(ctx, cmd.OutOrStdout(), state)
 			})
 		},
 	}

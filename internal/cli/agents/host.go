@@ -19,12 +19,14 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/authn"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-func (p Program) host() *cobra.Command {
+func newHost(e *env.Env) *cobra.Command {
 	var signers, host, clientCA string
 	var port, memory int
 	var opts agents.Options
@@ -38,23 +40,23 @@ The agents run in a separate process, which yields the CPU to other processes if
 limit is terminated, and "agent where" shows which limit it exceeded.`,
 		Example: `  pyro-cluster agent host site.a --signers signers.txt
   pyro-cluster agent host site.b --signers signers.txt --host 10.0.0.7 --port 7080 --may 'call:stock.*'`,
-		Args: p.Exactly("NAME"),
+		Args: env.Exactly("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			text, err := os.ReadFile(signers)
 			if err != nil {
-				return p.Usage(fmt.Errorf("--signers: %w", err), `name a file with the lines of those who may send agents, which "agent keygen" makes`)
+				return env.UsageError(fmt.Errorf("--signers: %w", err), `name a file with the lines of those who may send agents, which "agent keygen" makes`)
 			}
 			if opts.Signers, err = agents.ParseSigners(string(text)); err != nil {
-				return p.Usage(fmt.Errorf("--signers %s: %w", signers, err), `give lines that "agent keygen" makes`)
+				return env.UsageError(fmt.Errorf("--signers %s: %w", signers, err), `give lines that "agent keygen" makes`)
 			}
 			if opts.TTL < time.Second || opts.Time <= 0 || memory <= 0 {
-				return p.Usage(errors.New("--ttl, --max-time or --max-memory is too small"), "give at least a second, and more than nothing of the others")
+				return env.UsageError(errors.New("--ttl, --max-time or --max-memory is too small"), "give at least a second, and more than nothing of the others")
 			}
-			defer p.Service(cmd)()
+			defer env.AsService(cmd)()
 			opts.Memory = memory << 20
 			opts.Runner = runner
 			opts.Logger = slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil))
-			return p.serveHost(cmd, args[0], net.JoinHostPort(host, strconv.Itoa(port)), clientCA, opts)
+			return serveHost(e, cmd, args[0], net.JoinHostPort(host, strconv.Itoa(port)), clientCA, opts)
 		},
 	}
 	flags := cmd.Flags()
@@ -69,41 +71,42 @@ limit is terminated, and "agent where" shows which limit it exceeded.`,
 	flags.IntVar(&opts.Calls, "max-calls", 1000, "maximum `number` of calls that an agent can make per visit")
 	flags.IntVar(&opts.Visits, "max-visits", 200, "maximum `number` of visits per second by the agents of one signer")
 	flags.IntVar(&opts.PerSigner, "max-agents", 1000, "maximum `number` of agents accepted from one signer")
-	return p.Without(cmd, "output")
+	return env.Without(cmd, "output")
 }
 
 // serveHost serves a host until the command is stopped.
-func (p Program) serveHost(cmd *cobra.Command, name, address, clientCA string, opts agents.Options) (err error) {
-	proxy, err := p.Proxy()
+func serveHost(e *env.Env, cmd *cobra.Command, name, address, clientCA string, opts agents.Options) (err error) {
+	proxy, err := e.ObjectProxy()
 	if err != nil {
 		return err
 	}
 	opts.Calling = failover.Options{Proxy: proxy}
-	names, err := p.Names()
+	names, err := e.Client()
 	if err != nil {
 		return err
 	}
 	defer names.Close()
-	topics, err := p.Topics()
+	topics, err := eventsClient(e)
 	if err != nil {
 		return err
 	}
 	defer topics.Close()
 	host, err := agents.NewHost(name, names, topics, opts)
 	if err != nil {
-		return p.Usage(err, "write --may as call:stock.*")
+		return env.UsageError(err, "write --may as call:stock.*")
 	}
 	defer func() { err = errors.Join(err, host.Close()) }()
 	var serving core.DaemonOptions
-	if err := p.Serve(clientCA, &serving); err != nil {
+	// --secret-file has only the host's own secret.  The nodes verify those of its clients.
+	if err := e.Security.OnlyTLS().Protect(clientCA, &serving); err != nil {
 		return err
 	}
 	var d *core.Daemon
-	if p.HasSecret != nil && p.HasSecret() {
+	if e.SecurityFor(e.Nodes).SecretFile != "" {
 		serving.ValidateHandshake = authn.Delegate(names, func() python.URI { return d.URI(name) })
 	}
 	if d, err = core.Listen(address, serving); err != nil {
-		return p.Bind(err, "--port")
+		return env.BindError(err, "--port")
 	}
 	guard, err := acl.Follow(cmd.Context(), names, acl.GuardOptions{Logger: opts.Logger})
 	if err != nil {
@@ -121,6 +124,15 @@ func (p Program) serveHost(cmd *cobra.Command, name, address, clientCA string, o
 	fmt.Fprintln(cmd.OutOrStdout(), "serving", uri)
 	err = host.Run(cmd.Context(), uri)
 	return errors.Join(err, d.Close(), <-served)
+}
+
+// eventsClient returns the client through which a host stores its agents.  The caller closes it.
+func eventsClient(e *env.Env) (*events.Client, error) {
+	proxy, err := e.NodeProxy()
+	if err != nil {
+		return nil, err
+	}
+	return events.NewClient(e.Nodes, events.ClientOptions{Proxy: proxy, FromLeader: true, SilenceTimeout: 300 * time.Millisecond})
 }
 
 // warnIfNodesRequireCertificates is for a host that asks for none, and so admits callers whom the
@@ -142,14 +154,14 @@ func runner(ctx context.Context, socket string) *exec.Cmd {
 	return cmd
 }
 
-// run returns the hidden command "agent run", which runner starts.
-func (p Program) run() *cobra.Command {
-	return p.Without(&cobra.Command{
+// newRun returns the hidden command "agent run", which runner starts.
+func newRun(e *env.Env) *cobra.Command {
+	return env.Without(&cobra.Command{
 		Use:     "run SOCKET",
 		Short:   "Run the agents of a host",
 		Example: "  pyro-cluster agent run /tmp/socket",
 		Hidden:  true, // "agent host" starts it
-		Args:    p.Exactly("SOCKET"),
+		Args:    env.Exactly("SOCKET"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var cache string // directory for compiled modules, shared by this user's processes
 			if dir, err := os.UserCacheDir(); err == nil {

@@ -1,6 +1,4 @@
 // Package audit has the command "audit", which verifies the hash chain of an audit log.
-//
-// This package is a part of the command pyro-cluster, and not a library.
 package audit
 
 import (
@@ -12,20 +10,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/versions"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/audit"
 )
 
-// Program holds the dependencies that the main program supplies.
-type Program struct {
-	Print   func(w io.Writer, value any, table func(w io.Writer)) error
-	Usage   func(err error, hint string) error
-	Damaged func(err error) error // makes the program exit with the code for damaged data
-	Offline func(cmd *cobra.Command) *cobra.Command
-}
-
-// Command returns "audit".
-func Command(p Program) *cobra.Command {
-	return p.Offline(&cobra.Command{
+// Command returns the command "audit".
+func Command(e *env.Env) *cobra.Command {
+	return env.Offline(&cobra.Command{
 		Use:   "audit FILE...",
 		Short: "Verify the hash chain of an audit log",
 		Long: `audit verifies the hash chain of the files that a node wrote with --audit-log, to detect missing or modified lines.
@@ -36,22 +27,22 @@ with the output of a later run.`,
 		Example: "  pyro-cluster audit /var/lib/pyro-cluster/audit.jsonl.1 /var/lib/pyro-cluster/audit.jsonl",
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return p.Usage(errors.New("got 0 arguments, want at least one FILE"), "name the files that a node wrote with --audit-log")
+				return env.UsageError(errors.New("got 0 arguments, want at least one FILE"), "name the files that a node wrote with --audit-log")
 			}
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			s, err := audit.Verify(args...)
 			if _, ok := errors.AsType[*fs.PathError](err); ok {
-				return p.Usage(err, "name the files that a node wrote with --audit-log")
+				return env.UsageError(err, "name the files that a node wrote with --audit-log")
 			}
 			if errors.Is(err, versions.ErrNewer) {
 				return err
 			}
 			if err != nil {
-				return p.Damaged(err)
+				return env.Fail(env.ExitDamaged, err, "")
 			}
-			return p.Print(cmd.OutOrStdout(), s, func(w io.Writer) {
+			return e.Print(cmd.OutOrStdout(), s, func(w io.Writer) {
 				if s.Lines == 0 {
 					fmt.Fprintln(w, "no lines")
 					return

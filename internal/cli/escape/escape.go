@@ -2,8 +2,6 @@
 //
 // It writes control characters as \u001b and so on.  Inside a JSON string that is the same
 // character, so JSON output keeps its meaning.  Tabs and line ends (LF and CRLF) stay.
-//
-// This package is a part of the command pyro-cluster, and not a library.
 package escape
 
 import (

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -121,7 +122,7 @@ func (i *importer) compare(g existingGroup, r *exportRow) (likeness, []exportMem
 		if m.Lease != "" {
 			continue
 		}
-		uri, _ := i.URI(m.URI) // parseRow has checked it
+		uri, _ := env.ParseURI(m.URI) // parseRow has checked it
 		old, exists := g.members[cmp.Or(m.Member, uri.String())]
 		if !exists {
 			missing = append(missing, m)

@@ -1,7 +1,5 @@
 // Package exports has the commands "ns export" and "ns import", which print and register all names
 // as lines of JSON.
-//
-// This package is a part of the command pyro-cluster, and not a library.
 package exports
 
 import (
@@ -20,24 +18,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/backups"
-	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/backup"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
-
-// Program holds the dependencies that the main program supplies.
-type Program struct {
-	Connect func(cmd *cobra.Command, f func(ctx context.Context, c *naming.Client) error) error
-	Client  func() (*naming.Client, error)
-	// Backup reads a backup file.  With an empty name it takes a new backup of the cluster.
-	Backup  func(cmd *cobra.Command, file string) (*backups.Backup, error)
-	Print   func(w io.Writer, value any, table func(w io.Writer)) error
-	Exactly func(names ...string) cobra.PositionalArgs
-	URI     func(text string) (python.URI, error)
-	Count   func(n int, noun string) string
-	Answer  func(err error) error // reduces an error to the name server's answer
-	File    func(err error) error // adds a hint to a file error
-	Failed  func(err error, hint string) error
-}
 
 // exportRow is a name, or a group with its members, as a line of JSON.
 type exportRow struct {
@@ -67,9 +52,9 @@ type exportMember struct {
 	Lease   string `json:"lease,omitempty"`
 }
 
-// Export returns "ns export".
-func (p Program) Export() *cobra.Command {
-	var prefix, backup string
+// ExportCommand returns "ns export".
+func ExportCommand(e *env.Env) *cobra.Command {
+	var prefix, backupFile string
 	cmd := &cobra.Command{
 		Use:   "export",
 		Short: "Print all names and groups as JSON lines",
@@ -78,9 +63,9 @@ func (p Program) Export() *cobra.Command {
 With --backup, it reads a file written by "pyro-cluster backup save", which lets you restore individual names.  --ns can also point to a stock name server.`,
 		Example: `  pyro-cluster ns export > names.jsonl
   pyro-cluster ns export --backup pyro.backup --prefix shop. | pyro-cluster ns import -`,
-		Args: p.Exactly(),
+		Args: env.Exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			rows, err := p.exportRows(cmd, backup)
+			rows, err := readRows(e, cmd, backupFile)
 			if err != nil {
 				return err
 			}
@@ -98,18 +83,18 @@ With --backup, it reads a file written by "pyro-cluster backup save", which lets
 		},
 	}
 	cmd.Flags().StringVar(&prefix, "prefix", "", "only names that begin with this `text`")
-	cmd.Flags().StringVar(&backup, "backup", "", "read the names from this backup `file` instead of a running cluster")
+	cmd.Flags().StringVar(&backupFile, "backup", "", "read the names from this backup `file` instead of a running cluster")
 	return cmd
 }
 
-// exportRows returns the names in a backup file, or in a new backup.
-func (p Program) exportRows(cmd *cobra.Command, backup string) ([]exportRow, error) {
-	if backup == "" {
-		if rows, err := p.exportStock(cmd); err != nil || rows != nil {
+// readRows returns the names in a backup file, or in a new backup.
+func readRows(e *env.Env, cmd *cobra.Command, backupFile string) ([]exportRow, error) {
+	if backupFile == "" {
+		if rows, err := exportStock(e, cmd); err != nil || rows != nil {
 			return rows, err
 		}
 	}
-	b, err := p.Backup(cmd, backup)
+	b, err := backup.ReadOrTake(e, cmd, backupFile)
 	if err != nil {
 		return nil, err
 	}
@@ -143,8 +128,8 @@ func rowsOfBackup(b *backups.Backup) []exportRow {
 
 // exportStock returns the names of a stock name server, which knows neither backups nor groups.  It
 // returns nil if the name server is one of ours.
-func (p Program) exportStock(cmd *cobra.Command) (rows []exportRow, err error) {
-	err = p.Connect(cmd, func(ctx context.Context, c *naming.Client) error {
+func exportStock(e *env.Env, cmd *cobra.Command) (rows []exportRow, err error) {
+	err = e.WithClient(cmd, func(ctx context.Context, c *naming.Client) error {
 		if groups, err := c.Groups(ctx, ""); err != nil || groups != nil {
 			return err
 		}
@@ -153,9 +138,9 @@ func (p Program) exportStock(cmd *cobra.Command) (rows []exportRow, err error) {
 		if err != nil {
 			return err
 		}
-		for name, e := range names {
+		for name, entry := range names {
 			if name != naming.ObjectID {
-				rows = append(rows, exportRow{Name: name, URI: e.URI.String(), Tags: append([]string{}, e.Tags...)})
+				rows = append(rows, exportRow{Name: name, URI: entry.URI.String(), Tags: append([]string{}, entry.Tags...)})
 			}
 		}
 		slices.SortFunc(rows, func(a, b exportRow) int { return cmp.Compare(a.Name, b.Name) })
@@ -164,8 +149,8 @@ func (p Program) exportStock(cmd *cobra.Command) (rows []exportRow, err error) {
 	return rows, err
 }
 
-// Import returns "ns import".
-func (p Program) Import() *cobra.Command {
+// ImportCommand returns "ns import".
+func ImportCommand(e *env.Env) *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
 		Use:   "import FILE",
@@ -178,16 +163,16 @@ existing name or group differs from the file.  Names and members with a lease ar
 A group may have members that are not in the file.  That alone does not count as a difference, and the group keeps them, even with --force.`,
 		Example: `  pyro-cluster ns import names.jsonl
   pyro-cluster ns import names.sqlite`,
-		Args: p.Exactly("FILE"),
+		Args: env.Exactly("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			rows, err := p.readImport(cmd.InOrStdin(), args[0])
+			rows, err := readImport(cmd.InOrStdin(), args[0])
 			if err != nil {
 				return err
 			}
 			if len(rows) == 0 { // a failed export leaves an empty file
 				fmt.Fprintln(cmd.ErrOrStderr(), "warning: the input has no names")
 			}
-			i := &importer{Program: p, cmd: cmd, force: force}
+			i := &importer{env: e, cmd: cmd, force: force}
 			if err := i.run(rows); err != nil {
 				return err
 			}
@@ -200,10 +185,10 @@ A group may have members that are not in the file.  That alone does not count as
 
 // importer registers the rows of a file, and counts the results.
 type importer struct {
-	Program `json:"-"`
-	cmd     *cobra.Command
-	force   bool
-	mu      sync.Mutex // protects Groups, Refused, leftAlone and standard error during forEach
+	env   *env.Env
+	cmd   *cobra.Command
+	force bool
+	mu    sync.Mutex // protects Groups, Refused, leftAlone and standard error during forEach
 
 	// These were there before the import.  They stay empty with --force.
 	oldNames  map[string]naming.Entry // includes the groups
@@ -224,7 +209,7 @@ type importer struct {
 }
 
 func (i *importer) run(rows []exportRow) error {
-	c, err := i.Client()
+	c, err := i.env.Client()
 	if err != nil {
 		return err
 	}
@@ -233,18 +218,18 @@ func (i *importer) run(rows []exportRow) error {
 	if !i.force {
 		names, err := c.List(ctx, naming.Query{})
 		if err != nil {
-			return i.Answer(err)
+			return env.NamingError(err, i.env.Nodes)
 		}
 		i.oldNames = maps.Collect(names)
 		if i.oldGroups, err = c.Groups(ctx, ""); err != nil {
-			return i.Answer(err)
+			return env.NamingError(err, i.env.Nodes)
 		}
 	}
 	var entries []naming.Entry
 	var groups []exportRow
 	i.fileNames, i.leftAlone = map[string]bool{}, map[string]bool{}
 	i.primaryGroups = primaryGroups(rows, i.oldNames)
-	i.state = sync.OnceValues(func() (*backups.Backup, error) { return i.Backup(i.cmd, "") })
+	i.state = sync.OnceValues(func() (*backups.Backup, error) { return backup.ReadOrTake(i.env, i.cmd, "") })
 	for _, r := range rows {
 		i.fileNames[r.Name] = r.URI != "" && r.Lease == ""
 		old, exists := i.oldNames[r.Name]
@@ -255,7 +240,7 @@ func (i *importer) run(rows []exportRow) error {
 			i.Leased += r.leasedMembers()
 			groups = append(groups, r)
 		case !exists:
-			uri, err := i.URI(r.URI)
+			uri, err := env.ParseURI(r.URI)
 			if err != nil {
 				return fmt.Errorf("%s: %w", r.Name, err)
 			}
@@ -275,13 +260,13 @@ func (i *importer) run(rows []exportRow) error {
 	i.Names, i.Groups = len(entries), len(groups)
 	entries, standbys := i.splitOffStandbys(entries, rows)
 	if err := c.RegisterAll(ctx, entries, !i.force); err != nil {
-		return i.Answer(err)
+		return env.NamingError(err, i.env.Nodes)
 	}
 	if err := i.forEach(ctx, c, groups, i.joinAll); err != nil {
 		return err
 	}
 	if err := c.RegisterAll(ctx, standbys, !i.force); err != nil {
-		return i.Answer(err)
+		return env.NamingError(err, i.env.Nodes)
 	}
 	return i.forEach(ctx, c, groups, i.setTags)
 }
@@ -317,7 +302,7 @@ func (i *importer) forEach(ctx context.Context, c *naming.Client, groups []expor
 				return
 			}
 			if err := step(ctx, c, r); err != nil {
-				cancel(fmt.Errorf("group %s: %w", r.Name, i.Answer(err)))
+				cancel(fmt.Errorf("group %s: %w", r.Name, env.NamingError(err, i.env.Nodes)))
 			}
 		})
 	}
@@ -330,7 +315,7 @@ func (i *importer) joinAll(ctx context.Context, c *naming.Client, r *exportRow) 
 		if m.Lease != "" {
 			continue
 		}
-		uri, err := i.URI(m.URI)
+		uri, err := env.ParseURI(m.URI)
 		if err != nil {
 			return err
 		}
@@ -361,8 +346,8 @@ func (i *importer) setTags(ctx context.Context, c *naming.Client, r *exportRow) 
 }
 
 func (i *importer) report() error {
-	err := i.Print(i.cmd.OutOrStdout(), i, func(w io.Writer) {
-		fmt.Fprintf(w, "registered %s and %s", i.Count(i.Names, "name"), i.Count(i.Groups, "group"))
+	err := i.env.Print(i.cmd.OutOrStdout(), i, func(w io.Writer) {
+		fmt.Fprintf(w, "registered %s and %s", display.Count(i.Names, "name"), display.Count(i.Groups, "group"))
 		if i.Unchanged > 0 {
 			fmt.Fprintf(w, ", %d more were there", i.Unchanged)
 		}
@@ -372,7 +357,7 @@ func (i *importer) report() error {
 		fmt.Fprintln(w)
 	})
 	if err == nil && i.Refused > 0 {
-		err = i.Failed(fmt.Errorf("%s left alone", i.Count(i.Refused, "name")), "--force replaces names, and merges into groups; to replace a group, remove it first")
+		err = env.Fail(env.ExitFailed, fmt.Errorf("%s left alone", display.Count(i.Refused, "name")), "--force replaces names, and merges into groups; to replace a group, remove it first")
 	}
 	return err
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/versions"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/parse"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/textfile"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/pyrodb"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
@@ -22,7 +23,7 @@ import (
 const exportVersion = 1
 
 // readImport reads a file in either format; "-" is standard input.
-func (p Program) readImport(in io.Reader, path string) ([]exportRow, error) {
+func readImport(in io.Reader, path string) ([]exportRow, error) {
 	if path == "-" {
 		path = "standard input"
 	} else {
@@ -32,7 +33,7 @@ func (p Program) readImport(in io.Reader, path string) ([]exportRow, error) {
 		}
 		f, err := os.Open(path)
 		if err != nil {
-			return nil, p.File(err)
+			return nil, env.FileError(err)
 		}
 		defer f.Close()
 		in = f
@@ -41,18 +42,18 @@ func (p Program) readImport(in io.Reader, path string) ([]exportRow, error) {
 	if err != nil {
 		return nil, err
 	}
-	rows, err := p.parseRows(content)
+	rows, err := parseRows(content)
 	switch {
 	case errors.Is(err, versions.ErrNewer):
 		return nil, fmt.Errorf("%s: %w", path, err)
 	case err != nil:
-		return nil, p.Failed(fmt.Errorf("%s: %v", path, err), `give what "pyro-cluster ns export" printed`)
+		return nil, env.Fail(env.ExitFailed, fmt.Errorf("%s: %v", path, err), `give what "pyro-cluster ns export" printed`)
 	}
 	return rows, nil
 }
 
 // parseRows reads a sequence of JSON objects, each of which may span lines.
-func (p Program) parseRows(content []byte) ([]exportRow, error) {
+func parseRows(content []byte) ([]exportRow, error) {
 	text, err := textfile.Decode(content)
 	if err != nil {
 		return nil, err
@@ -67,7 +68,7 @@ func (p Program) parseRows(content []byte) ([]exportRow, error) {
 		}
 		var r exportRow
 		if err == nil {
-			r, err = p.parseRow(raw)
+			r, err = parseRow(raw)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("line %d: %w", 1+bytes.Count(text[:len(text)-len(rest)], []byte("\n")), err)
@@ -76,7 +77,7 @@ func (p Program) parseRows(content []byte) ([]exportRow, error) {
 	}
 }
 
-func (p Program) parseRow(raw json.RawMessage) (r exportRow, err error) {
+func parseRow(raw json.RawMessage) (r exportRow, err error) {
 	if err := versions.CheckJSON(raw, exportVersion); err != nil {
 		return r, err
 	}
@@ -90,7 +91,7 @@ func (p Program) parseRow(raw json.RawMessage) (r exportRow, err error) {
 	case r.Name == "", r.URI != "" && members != nil, r.URI == "" && len(members) == 0 && len(r.Tags) == 0:
 		return r, errors.New("want a name with a URI, or a group with members")
 	case r.URI != "" && r.Lease == "":
-		_, err = p.URI(r.URI)
+		_, err = env.ParseURI(r.URI)
 		return r, err
 	}
 	for i, raw := range members {
@@ -99,7 +100,7 @@ func (p Program) parseRow(raw json.RawMessage) (r exportRow, err error) {
 			"member": &m.Member, "uri": &m.URI, "zone": &m.Zone, "weight": &m.Weight, "primary": &m.Primary, "lease": &m.Lease,
 		})
 		if err == nil && m.Lease == "" {
-			_, err = p.URI(m.URI)
+			_, err = env.ParseURI(m.URI)
 		}
 		if err != nil {
 			return r, fmt.Errorf("member %d: %w", i+1, err)

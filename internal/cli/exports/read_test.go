@@ -4,13 +4,10 @@ import (
 	"reflect"
 	"strings"
 	"testing"
-
-	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
 func readText(text string) ([]exportRow, error) {
-	p := Program{URI: python.ParseURI, Failed: func(err error, _ string) error { return err }}
-	return p.readImport(strings.NewReader(text), "-")
+	return readImport(strings.NewReader(text), "-")
 }
 
 const cleanImport = `{"name":"bank","uri":"PYRO:b@h:1","tags":["east"]}

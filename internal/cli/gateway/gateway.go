@@ -1,7 +1,5 @@
 // Package gateway has the settings of the HTTP gateway, and the command "gateway" that serves it
 // beside any name server.
-//
-// This package is a part of the command pyro-cluster, and not a library.
 package gateway
 
 import (
@@ -16,10 +14,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/auth"
 	"github.com/pyro-cluster/pyro-cluster/gateway"
-	"github.com/pyro-cluster/pyro-cluster/naming"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 )
 
 // Flags are the gateway's flags, which the commands "gateway" and "server" share.
@@ -43,43 +40,29 @@ func (f *Flags) Add(flags *pflag.FlagSet) {
 }
 
 // Options validates the flags and converts them.
-func (f *Flags) Options(usage func(err error, hint string) error) (gateway.Options, error) {
+func (f *Flags) Options() (gateway.Options, error) {
 	opts := gateway.Options{Expose: f.expose, Origins: f.origins, Timeout: f.timeout, Logger: f.Log}
 	if f.expose == "" {
 		opts.Expose = ".*"
 	}
 	if f.timeout <= 0 {
-		return opts, usage(fmt.Errorf("--gateway-timeout is %v", f.timeout), "give a time above zero, such as 1m")
+		return opts, env.UsageError(fmt.Errorf("--gateway-timeout is %v", f.timeout), "give a time above zero, such as 1m")
 	}
 	if f.keyFile != "" {
 		check, err := auth.SecretFileWithLogger(f.keyFile, f.Log)
 		if err != nil {
-			return opts, usage(fmt.Errorf("--gateway-key-file: %w", err), "name a file with the key in its first line")
+			return opts, env.UsageError(fmt.Errorf("--gateway-key-file: %w", err), "name a file with the key in its first line")
 		}
 		opts.CheckKey = func(key string) bool { return check(context.Background(), key) == nil }
 	}
 	if _, err := gateway.New(nil, opts); err != nil {
-		return opts, usage(err, "correct --gateway-expose or --gateway-cors")
+		return opts, env.UsageError(err, "correct --gateway-expose or --gateway-cors")
 	}
 	return opts, nil
 }
 
-// Program holds the dependencies that the main program supplies.
-type Program struct {
-	// Names returns a client of the name server that the flags name.
-	Names func() (*naming.Client, error)
-	// Proxy returns how to connect to the servers of objects.
-	Proxy func() (core.ProxyOptions, error)
-	// Bind adds the flag for the address to a failure to listen.
-	Bind func(err error, flag string) error
-	// Usage returns a usage error with a hint.
-	Usage func(err error, hint string) error
-	// Exactly checks the number of arguments.
-	Exactly func(names ...string) cobra.PositionalArgs
-}
-
-// New returns the command "gateway".
-func New(p Program) *cobra.Command {
+// Command returns the command "gateway".
+func Command(e *env.Env) *cobra.Command {
 	var f Flags
 	var address string
 	var maxCrashes int
@@ -92,39 +75,39 @@ by --ns, which can also be a stock Pyro5 name server (pyro5-ns).
 The URLs are the same as in Pyro5's own gateway (pyro5-httpgateway).  See docs/gateway.md.`,
 		Example: `  pyro-cluster gateway --ns localhost:9090 --gateway-expose 'http\.|bank'
   curl 'http://localhost:8080/pyro/bank/balance?account=irmen'`,
-		Args: p.Exactly(),
+		Args: env.Exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			f.Log = slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil))
-			opts, err := f.Options(p.Usage)
+			opts, err := f.Options()
 			if err != nil {
 				return err
 			}
 			opts.MaxCrashes = maxCrashes
-			return p.serve(cmd, address, opts)
+			return serve(e, cmd, address, opts)
 		},
 	}
 	cmd.Flags().StringVar(&address, "listen", "localhost:8080", "`host:port` to listen on")
 	cmd.Flags().IntVar(&maxCrashes, "max-crashes", 0, "stop retrying a call after this `number` of servers have crashed while running it (default: no limit)")
 	f.Add(cmd.Flags())
-	return cmd
+	return env.Without(cmd, "output")
 }
 
 // shutdownTimeout bounds the draining of calls at shutdown, as in a node.
 const shutdownTimeout = 20 * time.Second
 
 // serve serves the gateway until the command's context ends.
-func (p Program) serve(cmd *cobra.Command, address string, opts gateway.Options) (err error) {
-	if opts.Proxy, err = p.Proxy(); err != nil {
+func serve(e *env.Env, cmd *cobra.Command, address string, opts gateway.Options) (err error) {
+	if opts.Proxy, err = e.ObjectProxy(); err != nil {
 		return err
 	}
-	names, err := p.Names()
+	names, err := e.Client()
 	if err != nil {
 		return err
 	}
 	defer names.Close()
 	host, _, err := net.SplitHostPort(address)
 	if err != nil {
-		return p.Usage(fmt.Errorf("--listen is %q", address), "give host:port")
+		return env.UsageError(fmt.Errorf("--listen is %q", address), "give host:port")
 	}
 	opts.Hosts = append(opts.Hosts, host)
 	g, err := gateway.New(names, opts)
@@ -133,7 +116,7 @@ func (p Program) serve(cmd *cobra.Command, address string, opts gateway.Options)
 	}
 	ln, err := net.Listen("tcp", address)
 	if err != nil {
-		return p.Bind(err, "--listen")
+		return env.BindError(err, "--listen")
 	}
 	fmt.Fprintf(cmd.OutOrStdout(), "serving http://%s/pyro/\n", ln.Addr())
 	server := &http.Server{Handler: g, ReadHeaderTimeout: 5 * time.Second, IdleTimeout: time.Minute}

@@ -1,19 +1,15 @@
 package gateway
 
 import (
-	"errors"
 	"os"
 	"path/filepath"
 	"testing"
 
 	"github.com/spf13/pflag"
 
-	"github.com/pyro-cluster/pyro-cluster/acl"
 	"github.com/pyro-cluster/pyro-cluster/gateway"
-	"github.com/pyro-cluster/pyro-cluster/internal/node/authz"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 )
-
-var errUsage = errors.New("wrong usage")
 
 func parse(t *testing.T, args ...string) (gateway.Options, error) {
 	t.Helper()
@@ -23,7 +19,7 @@ func parse(t *testing.T, args ...string) (gateway.Options, error) {
 	if err := flags.Parse(args); err != nil {
 		t.Fatal(err)
 	}
-	return f.Options(func(err error, _ string) error { return errors.Join(errUsage, err) })
+	return f.Options()
 }
 
 func TestFlags(t *testing.T) {
@@ -52,47 +48,9 @@ func TestWrongFlags(t *testing.T) {
 		{"--gateway-expose", "("}, {"--gateway-cors", "bank.example"}, {"--gateway-timeout", "0s"},
 		{"--gateway-key-file", filepath.Join(t.TempDir(), "none")},
 	} {
-		if _, err := parse(t, args...); !errors.Is(err, errUsage) {
+		_, err := parse(t, args...)
+		if code, _ := env.Classify(err); code != env.ExitUsage {
 			t.Errorf("%q: got %v, want wrong usage", args, err)
-		}
-	}
-}
-
-func TestAuthorize(t *testing.T) {
-	t.Parallel()
-	guard := acl.NewGuard(func() (string, uint64) {
-		return `rules:
-  - who: anyone
-    may: ["lookup:http.*", "call:http.shop.*"]
-  - who: joe
-    may: [lookup, register, "call:http.bank.balance"]
-    may not: "register:http.bank"
-  - who: ann
-    may: admin
-`, 1
-	}, acl.GuardOptions{})
-	authorize := authz.Authorize(guard)
-	for _, tt := range []struct {
-		who, object, method string
-		may                 bool
-	}{
-		{"", "http.shop", "order", true},
-		{"", "http.bank", "balance", false},
-		{"", "http.bank", "$meta", true},
-		{"", "bank", "$meta", false},
-		{"", "Pyro.NameServer", "list", false}, // which would show all names
-		{"joe", "http.bank", "balance", true},
-		{"joe", "http.bank", "deposit", false},
-		{"joe", "Pyro.NameServer", "list", true},
-		{"joe", "Pyro.NameServer", "register", false}, // one name is not his
-		{"joe", "Pyro.NameServer", "transact", false},
-		{"joe", "Pyro.EventService", "publish", false},
-		{"ann", "Pyro.NameServer", "transact", true},
-		{"ann", "http.bank", "balance", false},
-	} {
-		ctx := acl.WithCaller(t.Context(), acl.Caller{Name: tt.who, Address: "10.0.0.7:43078"})
-		if err := authorize(ctx, tt.object, tt.method); (err == nil) != tt.may {
-			t.Errorf("%q, %s of %s: got %v, want allowed: %v", tt.who, tt.method, tt.object, err, tt.may)
 		}
 	}
 }

@@ -1,7 +1,5 @@
 // Package outlet is an asynchronous writer for standard streams, so that a stalled reader cannot block
 // the program.
-//
-// This package is a part of the command pyro-cluster, and not a library.
 package outlet
 
 import (

@@ -12,10 +12,11 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/conductor"
 )
 
-func (p Program) newEnd() *cobra.Command {
+func newEnd(e *env.Env) *cobra.Command {
 	var force bool
 	var file string
 	cmd := &cobra.Command{
@@ -33,30 +34,30 @@ ends it.  In primary mode, the members that still respond get the saved state to
 
 ` + fileHelp,
 		Example: "  pyro-cluster replicate end bank\n  pyro-cluster replicate end bank --force --file bank.state",
-		Args:    p.Exactly("NAME"),
+		Args:    env.Exactly("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			name, params := args[0], []any{args[0]}
 			savesState := force
 			if !force {
-				if savesState, err = p.isOfPackage(cmd, name); err != nil {
+				if savesState, err = isOfPackage(e, cmd, name); err != nil {
 					return err
 				}
 			}
 			if file != "" && !savesState {
-				return p.Usage(errors.New("--file without --force, for stock servers"), `add --force, or use "pyro-cluster replicate state"`)
+				return env.UsageError(errors.New("--file without --force, for stock servers"), `add --force, or use "pyro-cluster replicate state"`)
 			}
 			result := map[string]string{"ended": name}
 			if savesState {
-				if file, err = p.rescue(cmd, name, cmp.Or(file, defaultFile(name))); err != nil {
+				if file, err = rescue(e, cmd, name, cmp.Or(file, defaultFile(name))); err != nil {
 					return err
 				}
 				params = append(params, true)
 				result["file"] = file
 			}
 			var ended bool
-			err = p.call(cmd, "end", &ended, params...)
+			err = call(e, cmd, "end", &ended, params...)
 			if err == nil && !ended {
-				err = fmt.Errorf("%s %w", name, ErrUnknownObject)
+				err = unknownObject(name)
 			}
 			if err != nil {
 				if file != "" { // the object may have ended all the same
@@ -65,7 +66,7 @@ ends it.  In primary mode, the members that still respond get the saved state to
 				}
 				return err
 			}
-			return p.Print(cmd.OutOrStdout(), result, func(w io.Writer) {
+			return e.Print(cmd.OutOrStdout(), result, func(w io.Writer) {
 				fmt.Fprintln(w, "ended", name)
 				if file != "" {
 					fmt.Fprintln(w, "saved its state to", file)
@@ -81,9 +82,9 @@ ends it.  In primary mode, the members that still respond get the saved state to
 // isOfPackage reports whether servers of pc.serve have created an object.  It fails if the caller
 // may not read such an object's state.  Otherwise rescue would notice that only after suspending the
 // object.
-func (p Program) isOfPackage(cmd *cobra.Command, name string) (bool, error) {
+func isOfPackage(e *env.Env, cmd *cobra.Command, name string) (bool, error) {
 	var text string
-	err := p.call(cmd, "status", &text, name)
+	err := call(e, cmd, "status", &text, name)
 	if errors.Is(err, python.PermissionError) {
 		// Fall back to a plain end.  That works for stock servers, and the nodes refuse it for other
 		// objects.
@@ -99,7 +100,7 @@ func (p Program) isOfPackage(cmd *cobra.Command, name string) (bool, error) {
 	if status.OfPackage == nil || !*status.OfPackage {
 		return false, nil
 	}
-	if _, err := p.state(cmd, name); errors.Is(err, python.PermissionError) {
+	if _, err := readState(e, cmd, name); errors.Is(err, python.PermissionError) {
 		return false, fmt.Errorf("%s was not ended, since its state cannot be saved first: %w", name, err)
 	}
 	return true, nil
@@ -112,26 +113,26 @@ func warnOfSuspension(cmd *cobra.Command, name string) {
 }
 
 // rescue suspends an object and writes its state.  It returns the path, or "" if there is no state.
-func (p Program) rescue(cmd *cobra.Command, name, path string) (string, error) {
+func rescue(e *env.Env, cmd *cobra.Command, name, path string) (string, error) {
 	// Test the file first, so that an unwritable path does not leave the object suspended.
-	if err := p.write(cmd, name, new(savedState), path); err != nil {
+	if err := writeState(e, cmd, name, new(savedState), path); err != nil {
 		return "", fmt.Errorf("%s was not ended, since its state cannot be saved first (--file names another file): %w", name, err)
 	}
 	if err := os.Remove(path); err != nil {
 		return "", err
 	}
-	if err := p.call(cmd, "suspend", nil, name); err != nil {
+	if err := call(e, cmd, "suspend", nil, name); err != nil {
 		if isInterrupted := cmd.Context().Err() != nil; isInterrupted {
 			warnOfSuspension(cmd, name)
 		}
 		return "", err
 	}
-	s, err := p.state(cmd, name)
+	s, err := readState(e, cmd, name)
 	if err == nil && s == nil {
 		return "", nil
 	}
 	if err == nil {
-		err = p.write(cmd, name, s, path)
+		err = writeState(e, cmd, name, s, path)
 	}
 	if err != nil {
 		return "", fmt.Errorf(`%s is suspended and not ended; "pyro-cluster replicate resume %[1]s" starts it again: %w`, name, err)

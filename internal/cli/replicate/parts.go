@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 )
 
 // A state with tables is read and written in parts, so that it is never in memory whole.  In its
@@ -27,7 +28,7 @@ const readAttempts = 5
 
 // copyParts passes the parts of a state to take.  It starts over if the state is replaced meanwhile,
 // and calls begin before each attempt.
-func (p Program) copyParts(cmd *cobra.Command, name string, s *savedState, begin func() error, take func([]byte) error) error {
+func copyParts(e *env.Env, cmd *cobra.Command, name string, s *savedState, begin func() error, take func([]byte) error) error {
 	for attempt := 1; ; attempt++ {
 		err := begin()
 		for cursor := s.Cursor; err == nil && len(cursor) > 0; {
@@ -35,7 +36,7 @@ func (p Program) copyParts(cmd *cobra.Command, name string, s *savedState, begin
 				Part   []byte `pyro:"part"`
 				Cursor []byte `pyro:"cursor"`
 			}
-			if err = p.call(cmd, "read_part", &next, name, cursor); err == nil {
+			if err = call(e, cmd, "read_part", &next, name, cursor); err == nil {
 				cursor = next.Cursor
 				err = take(next.Part)
 			}
@@ -43,7 +44,7 @@ func (p Program) copyParts(cmd *cobra.Command, name string, s *savedState, begin
 		if !errors.Is(err, python.KeyError) || attempt == readAttempts {
 			return err
 		}
-		if s, err = p.state(cmd, name); err != nil {
+		if s, err = readState(e, cmd, name); err != nil {
 			return err
 		}
 		if s == nil || s.Cursor == nil {
@@ -53,9 +54,9 @@ func (p Program) copyParts(cmd *cobra.Command, name string, s *savedState, begin
 }
 
 // writeParts writes a state with tables to an empty file.
-func (p Program) writeParts(cmd *cobra.Command, name string, s *savedState, f *os.File) error {
+func writeParts(e *env.Env, cmd *cobra.Command, name string, s *savedState, f *os.File) error {
 	var count uint32
-	err := p.copyParts(cmd, name, s, func() error {
+	err := copyParts(e, cmd, name, s, func() error {
 		count = 0
 		_, err := f.Seek(0, io.SeekStart)
 		if err == nil {
@@ -127,11 +128,11 @@ func readParts(r io.Reader, take func([]byte) error) error {
 }
 
 // loadParts replaces an object's state with the content of file, which must satisfy hasParts.
-func (p Program) loadParts(cmd *cobra.Command, name string, file io.Reader) error {
+func loadParts(e *env.Env, cmd *cobra.Command, name string, file io.Reader) error {
 	var upload any
 	err := readParts(file, func(part []byte) error {
 		var next []byte
-		err := p.call(cmd, "write_part", &next, name, part, upload)
+		err := call(e, cmd, "write_part", &next, name, part, upload)
 		upload = next
 		return err
 	})
@@ -141,5 +142,5 @@ func (p Program) loadParts(cmd *cobra.Command, name string, file io.Reader) erro
 	if err != nil {
 		return fmt.Errorf("%s is unchanged: %w", name, err)
 	}
-	return p.status(cmd, "load_parts", name, upload)
+	return printStatus(e, cmd, "load_parts", name, upload)
 }

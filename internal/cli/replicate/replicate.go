@@ -1,7 +1,5 @@
 // Package replicate has the command "replicate", which turns several Pyro servers into one replicated
 // object.
-//
-// This package is a part of the command pyro-cluster, and not a library.
 package replicate
 
 import (
@@ -21,29 +19,20 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/conductor"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
 )
 
-// Program holds the dependencies that the main program supplies.
-type Program struct {
-	// Ask calls ask with the nodes and their connection options.  The context ends after --timeout.
-	Ask func(cmd *cobra.Command, ask func(ctx context.Context, nodes []string, proxy core.ProxyOptions) error) error
-	// Print writes value as JSON, or calls table for the human-readable form, with tabs between cells.
-	Print func(w io.Writer, value any, table func(w io.Writer)) error
-	// PrintValue writes a Python value as the result of a call.
-	PrintValue func(cmd *cobra.Command, value any) error
-	// Exactly checks the number of arguments.
-	Exactly func(names ...string) cobra.PositionalArgs
-	// Usage returns a usage error with a hint.
-	Usage func(err error, hint string) error
+// errUnknownObject means that no replicated object has the name.
+var errUnknownObject = errors.New("is no replicated object")
+
+func unknownObject(name any) error {
+	return env.Fail(env.ExitNotFound, fmt.Errorf("%s %w", name, errUnknownObject), `see "pyro-cluster replicate list"`)
 }
 
-// ErrUnknownObject means that no replicated object has the name.
-var ErrUnknownObject = errors.New("is no replicated object")
-
-// New returns the command "replicate".
-func New(p Program) *cobra.Command {
+// Command returns the command "replicate".
+func Command(e *env.Env) *cobra.Command {
 	var state []string
 	var d conductor.Definition
 	cmd := &cobra.Command{
@@ -72,14 +61,14 @@ replicate again with the same NAME.  To change the mode, run it again with --mod
 			const help = `see "pyro-cluster replicate --help"`
 			switch {
 			case cmd.Flags().Changed("mode") && d.Mode != conductor.ModePrimary && d.Mode != conductor.ModeActive:
-				return p.Usage(fmt.Errorf("--mode is %q", d.Mode), "choose primary or active")
+				return env.UsageError(fmt.Errorf("--mode is %q", d.Mode), "choose primary or active")
 			case len(args) == 1 && d.Mode != "" && len(state)+len(d.Read) == 0 && d.Group+d.From == "": // a switch of modes
 			case len(args) == 0 || (len(args) == 1 && d.Group == ""):
-				return p.Usage(errors.New("want a NAME, and the URI of each member or --group"), help)
+				return env.UsageError(errors.New("want a NAME, and the URI of each member or --group"), help)
 			case d.Group != "" && (len(args) > 1 || d.From != ""):
-				return p.Usage(errors.New("--group takes the place of URIs and --from"), help)
+				return env.UsageError(errors.New("--group takes the place of URIs and --from"), help)
 			case len(state) != 2:
-				return p.Usage(fmt.Errorf("--state is %q", strings.Join(state, ",")), "name the method that returns the state and the one that sets it: --state get_state,set_state")
+				return env.UsageError(fmt.Errorf("--state is %q", strings.Join(state, ",")), "name the method that returns the state and the one that sets it: --state get_state,set_state")
 			}
 			return nil
 		},
@@ -92,7 +81,7 @@ replicate again with the same NAME.  To change the mode, run it again with --mod
 			if err != nil {
 				return err
 			}
-			return p.status(cmd, "define", args[0], string(definition))
+			return printStatus(e, cmd, "define", args[0], string(definition))
 		},
 	}
 	cmd.Flags().StringSliceVar(&state, "state", nil, "`GET,SET`: the method that returns the state, and the method that sets it")
@@ -104,25 +93,25 @@ replicate again with the same NAME.  To change the mode, run it again with --mod
 		Use:     "status NAME",
 		Short:   "Show the status of a replicated object and its members",
 		Example: "  pyro-cluster replicate status bank",
-		Args:    p.Exactly("NAME"),
-		RunE:    func(cmd *cobra.Command, args []string) error { return p.status(cmd, "status", args[0]) },
+		Args:    env.Exactly("NAME"),
+		RunE:    func(cmd *cobra.Command, args []string) error { return printStatus(e, cmd, "status", args[0]) },
 	}, &cobra.Command{
 		Use:     "list",
 		Short:   "List the replicated objects",
 		Example: "  pyro-cluster replicate list",
-		Args:    p.Exactly(),
+		Args:    env.Exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var names []string
-			if err := p.call(cmd, "list", &names); err != nil {
+			if err := call(e, cmd, "list", &names); err != nil {
 				return err
 			}
-			return p.Print(cmd.OutOrStdout(), names, func(w io.Writer) {
+			return e.Print(cmd.OutOrStdout(), names, func(w io.Writer) {
 				for _, name := range names {
 					fmt.Fprintln(w, name)
 				}
 			})
 		},
-	}, p.newEnd(), p.newState(), p.newLoad(), p.newSave(), p.newSkip(), p.newResume())
+	}, newEnd(e), newState(e), newLoad(e), newSave(e), newSkip(e), newResume(e))
 	return cmd
 }
 
@@ -135,18 +124,18 @@ var contracts = map[string]expose.Contract{
 }
 
 // call calls a method of any node.
-func (p Program) call(cmd *cobra.Command, method string, out any, args ...any) error {
-	return p.Ask(cmd, func(ctx context.Context, nodes []string, proxy core.ProxyOptions) error {
-		return p.callNodes(ctx, nodes, proxy, method, out, args...)
+func call(e *env.Env, cmd *cobra.Command, method string, out any, args ...any) error {
+	return e.WithNodeProxy(cmd, func(ctx context.Context, proxy core.ProxyOptions) error {
+		return callNodes(ctx, e.Nodes, proxy, method, out, args...)
 	})
 }
 
-func (p Program) callNodes(ctx context.Context, nodes []string, proxy core.ProxyOptions, method string, out any, args ...any) error {
+func callNodes(ctx context.Context, nodes []string, proxy core.ProxyOptions, method string, out any, args ...any) error {
 	uris := make([]python.URI, len(nodes))
 	for i, node := range nodes {
 		uri, err := python.ParseURI("PYRONAME:" + conductor.ObjectID + "@" + node) // the form with a default port
 		if err != nil {
-			return p.Usage(fmt.Errorf("node %q: %w", node, err), "name the nodes as host:port,host:port")
+			return env.UsageError(fmt.Errorf("node %q: %w", node, err), "name the nodes as host:port,host:port")
 		}
 		uri.Protocol = python.ProtocolObject
 		uris[i] = uri
@@ -162,7 +151,7 @@ func (p Program) callNodes(ctx context.Context, nodes []string, proxy core.Proxy
 	defer replicator.Close()
 	err := replicator.Call(ctx, method, out, args...)
 	if errors.Is(err, python.NamingError) {
-		return fmt.Errorf("%s %w", args[0], ErrUnknownObject)
+		return unknownObject(args[0])
 	}
 	return err
 }
@@ -173,17 +162,17 @@ func isOnlyLoading(members []conductor.MemberStatus) bool {
 	return !serves && slices.ContainsFunc(members, func(m conductor.MemberStatus) bool { return m.Loading })
 }
 
-// status calls a method that returns the status of an object, and prints that.
-func (p Program) status(cmd *cobra.Command, method string, args ...any) error {
+// printStatus calls a method that returns the status of an object, and prints that.
+func printStatus(e *env.Env, cmd *cobra.Command, method string, args ...any) error {
 	var text string
-	if err := p.call(cmd, method, &text, args...); err != nil {
+	if err := call(e, cmd, method, &text, args...); err != nil {
 		return err
 	}
 	var s conductor.Status
 	if err := json.Unmarshal([]byte(text), &s); err != nil {
 		return fmt.Errorf("status: %w", err)
 	}
-	return p.Print(cmd.OutOrStdout(), s, func(w io.Writer) {
+	return e.Print(cmd.OutOrStdout(), s, func(w io.Writer) {
 		fmt.Fprint(w, "MEMBER\tSTATE\tSINCE\tLAG\tERROR\n")
 		for _, m := range s.Members {
 			state := "out of sync"
@@ -202,8 +191,8 @@ func (p Program) status(cmd *cobra.Command, method string, args ...any) error {
 		} else if b := s.Blocked; b != nil {
 			fmt.Fprintf(w, "a call of %s has blocked the object since %s: \"pyro-cluster replicate skip %s\" drops it\n", b.Method, b.Since.Format(time.RFC3339), display.ShellWord(s.Object))
 		}
-		if e := s.Waiting; e != nil {
-			fmt.Fprintf(w, "committed events wait (%d), because %s.  %s\n", e.Count, e.Reason, e.Remedy)
+		if waiting := s.Waiting; waiting != nil {
+			fmt.Fprintf(w, "committed events wait (%d), because %s.  %s\n", waiting.Count, waiting.Reason, waiting.Remedy)
 		}
 		for _, note := range s.Notes {
 			fmt.Fprintln(w, "note:", note)

@@ -5,19 +5,22 @@ import (
 	"context"
 	"errors"
 	"io"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/spf13/cobra"
-
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/conductor"
 )
 
-var errUsage = errors.New("wrong usage")
+func exitCode(err error) int {
+	code, _ := env.Classify(err)
+	return code
+}
 
 // run runs the command with a node that answers every question with the same status.
 func run(t *testing.T, status string, args ...string) (out string, asked [][]any, err error) {
@@ -62,17 +65,7 @@ func run(t *testing.T, status string, args ...string) (out string, asked [][]any
 	}
 	uri := d.URI(conductor.ObjectID)
 	_, address := uri.Address()
-	cmd := New(Program{
-		Ask: func(cmd *cobra.Command, ask func(context.Context, []string, core.ProxyOptions) error) error {
-			return ask(cmd.Context(), []string{address}, core.ProxyOptions{})
-		},
-		Print: func(w io.Writer, _ any, table func(io.Writer)) error {
-			table(w)
-			return nil
-		},
-		Exactly: func(names ...string) cobra.PositionalArgs { return cobra.ExactArgs(len(names)) },
-		Usage:   func(err error, hint string) error { return errors.Join(errUsage, err, errors.New(hint)) },
-	})
+	cmd := Command(&env.Env{Nodes: []string{address}, Timeout: time.Minute})
 	var b bytes.Buffer
 	cmd.SetOut(&b)
 	cmd.SetErr(io.Discard)
@@ -80,6 +73,8 @@ func run(t *testing.T, status string, args ...string) (out string, asked [][]any
 	err = cmd.ExecuteContext(t.Context())
 	return b.String(), asked, err
 }
+
+var columnGap = regexp.MustCompile(`  +`)
 
 func TestReplicate(t *testing.T) {
 	t.Parallel()
@@ -93,7 +88,7 @@ func TestReplicate(t *testing.T) {
 		t.Errorf("asked for %q\nwant %q", asked[0], want)
 	}
 	for _, want := range []string{"PYRO:bank@h1:7000\tin sync\t", "PYRO:bank@h2:7000\tout of sync\t", "\t12\trefused\n", "no state\n", "2 times\n", "differently: now\n"} {
-		if !strings.Contains(out, want) {
+		if !strings.Contains(columnGap.ReplaceAllString(out, "\t"), want) {
 			t.Errorf("got %q\nwant %q in it", out, want)
 		}
 	}
@@ -103,16 +98,16 @@ func TestErrors(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
 		args string
-		want error
+		want int
 	}{
-		{"bank", errUsage},
-		{"bank PYRO:bank@h1:7000", errUsage},
-		{"bank PYRO:bank@h1:7000 --state get_state", errUsage},
-		{"end nothing", ErrUnknownObject},
-		{"status nothing", ErrUnknownObject},
+		{"bank", env.ExitUsage},
+		{"bank PYRO:bank@h1:7000", env.ExitUsage},
+		{"bank PYRO:bank@h1:7000 --state get_state", env.ExitUsage},
+		{"end nothing", env.ExitNotFound},
+		{"status nothing", env.ExitNotFound},
 	} {
-		if _, _, err := run(t, "", strings.Fields(tt.args)...); !errors.Is(err, tt.want) {
-			t.Errorf("%s: got %v, want %v", tt.args, err, tt.want)
+		if _, _, err := run(t, "", strings.Fields(tt.args)...); exitCode(err) != tt.want {
+			t.Errorf("%s: got %v, want exit %d", tt.args, err, tt.want)
 		}
 	}
 	if out, _, err := run(t, "", "list"); err != nil || out != "bank\nshop\n" {

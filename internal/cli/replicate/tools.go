@@ -13,7 +13,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 )
+
+// inParts is the argument of the method state that allows a Cursor in the answer.
+const inParts = true
 
 // savedState is the answer of the method state.
 type savedState struct {
@@ -23,14 +27,14 @@ type savedState struct {
 	Trouble string   `pyro:"trouble"` // why the state may not be the latest
 }
 
-// write creates a file with two marshal values, the state and the list of calls, and syncs it.
-func (p Program) write(cmd *cobra.Command, name string, s *savedState, path string) error {
+// writeState creates a file with two marshal values, the state and the list of calls, and syncs it.
+func writeState(e *env.Env, cmd *cobra.Command, name string, s *savedState, path string) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
 	}
 	if s.Cursor != nil {
-		err = p.writeParts(cmd, name, s, f)
+		err = writeParts(e, cmd, name, s, f)
 	} else {
 		err = s.writeTo(f)
 	}
@@ -52,22 +56,26 @@ func (s *savedState) writeTo(w io.Writer) error {
 	return err
 }
 
-// state returns the latest state of an object, or nil if it has never had one.
-func (p Program) state(cmd *cobra.Command, name string) (s *savedState, err error) {
-	const inParts = true // applies only to a state with tables
-	if err := p.call(cmd, "state", &s, name, inParts); err != nil {
+// readState returns the latest state of an object, or nil if it has never had one.
+func readState(e *env.Env, cmd *cobra.Command, name string) (s *savedState, err error) {
+	if err := call(e, cmd, "state", &s, name, inParts); err != nil {
 		return nil, err
 	}
+	s.warnIfStale(cmd)
+	return s, nil
+}
+
+// warnIfStale says so if s, which may be nil, is not the latest state.
+func (s *savedState) warnIfStale(cmd *cobra.Command) {
 	if s != nil && s.Trouble != "" {
 		fmt.Fprintf(cmd.ErrOrStderr(), "this is the last saved state, and the log has %d later calls: %s\n", len(s.Calls), s.Trouble)
 	}
-	return s, nil
 }
 
 const fileHelp = `To read the file in Python, call marshal.load(file) twice.  The first call returns the state.  The second returns a list of Pyro messages: the
 calls that have not been applied to that state.`
 
-func (p Program) newState() *cobra.Command {
+func newState(e *env.Env) *cobra.Command {
 	var file string
 	cmd := &cobra.Command{
 		Use:   "state NAME",
@@ -75,39 +83,39 @@ func (p Program) newState() *cobra.Command {
 		Long: "state prints the latest state as JSON.  The state of a pc.serve object appears as a base64-encoded pickle.\n" +
 			"--file writes the state to a file instead, and preserves its exact types.\n\n" + fileHelp,
 		Example: "  pyro-cluster replicate state bank\n  pyro-cluster replicate state bank --file bank.state",
-		Args:    p.Exactly("NAME"),
+		Args:    env.Exactly("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			s, err := p.state(cmd, args[0])
+			s, err := readState(e, cmd, args[0])
 			switch {
 			case err != nil:
 				return err
 			case s == nil:
 				return fmt.Errorf("%s has no state yet", args[0])
 			case file != "":
-				return p.write(cmd, args[0], s, file)
+				return writeState(e, cmd, args[0], s, file)
 			case s.Cursor != nil:
 				var all []byte
-				err := p.copyParts(cmd, args[0], s, func() error { all = nil; return nil }, func(part []byte) error {
+				err := copyParts(e, cmd, args[0], s, func() error { all = nil; return nil }, func(part []byte) error {
 					all = append(all, part...)
 					return nil
 				})
 				if err != nil {
 					return err
 				}
-				return p.PrintValue(cmd, all)
+				return e.PrintResult(cmd.Context(), cmd.OutOrStdout(), all)
 			}
 			value, err := python.Marshal{}.ParseValue(s.State)
 			if err != nil {
 				return fmt.Errorf("print the state: %w; --file writes it as it is", err)
 			}
-			return p.PrintValue(cmd, value)
+			return e.PrintResult(cmd.Context(), cmd.OutOrStdout(), value)
 		},
 	}
 	cmd.Flags().StringVar(&file, "file", "", "write the state to this `file`, which must not exist")
 	return cmd
 }
 
-func (p Program) newLoad() *cobra.Command {
+func newLoad(e *env.Env) *cobra.Command {
 	var discard bool
 	var backup string
 	cmd := &cobra.Command{
@@ -119,7 +127,7 @@ sync and accepts the new state.
 The command first saves the current state to a backup file.  Stop the clients before you run it: anything that they write during the load ends
 up neither in the backup file nor in the new state.`,
 		Example: "  pyro-cluster replicate load bank bank.state",
-		Args:    p.Exactly("NAME", "FILE"),
+		Args:    env.Exactly("NAME", "FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			name := args[0]
 			f, err := os.Open(args[1])
@@ -129,27 +137,27 @@ up neither in the backup file nor in the new state.`,
 			defer f.Close()
 			var data []byte
 			file := bufio.NewReader(f)
-			inParts := hasParts(file)
-			if !inParts {
+			isInParts := hasParts(file)
+			if !isInParts {
 				if data, err = io.ReadAll(file); err != nil {
 					return err
 				}
 			}
-			present, err := p.state(cmd, name)
+			present, err := readState(e, cmd, name)
 			if err != nil {
 				return err
 			}
 			if present != nil {
 				backup = cmp.Or(backup, defaultFile(name+"-replaced"))
-				if err := p.write(cmd, name, present, backup); err != nil {
+				if err := writeState(e, cmd, name, present, backup); err != nil {
 					return fmt.Errorf("save the present state: %w", err)
 				}
 				fmt.Fprintln(cmd.ErrOrStderr(), "saved the present state to", backup)
 			}
-			if inParts {
-				return p.loadParts(cmd, name, file)
+			if isInParts {
+				return loadParts(e, cmd, name, file)
 			}
-			return p.status(cmd, "load", name, data, discard)
+			return printStatus(e, cmd, "load", name, data, discard)
 		},
 	}
 	cmd.Flags().StringVar(&backup, "backup", "", "save the current state to this `file`, which must not exist (default NAME-replaced-TIME.state)")
@@ -157,36 +165,36 @@ up neither in the backup file nor in the new state.`,
 	return cmd
 }
 
-func (p Program) newSave() *cobra.Command {
+func newSave(e *env.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "save NAME",
 		Short: "Write a checkpoint of a replicated object to its log now",
 		Long: "save writes a checkpoint, so that earlier calls are not replayed.  In active mode, run it before you deploy a new version of the class.\n" +
 			"To export the state to a file, use \"replicate state --file\".",
 		Example: "  pyro-cluster replicate save bank",
-		Args:    p.Exactly("NAME"),
-		RunE:    func(cmd *cobra.Command, args []string) error { return p.status(cmd, "save", args[0]) },
+		Args:    env.Exactly("NAME"),
+		RunE:    func(cmd *cobra.Command, args []string) error { return printStatus(e, cmd, "save", args[0]) },
 	}
 }
 
-func (p Program) newSkip() *cobra.Command {
+func newSkip(e *env.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:     "skip NAME",
 		Short:   "Drop the call that blocks a replicated object",
 		Long:    "skip drops the call that is blocking all other calls.  Its caller gets an error, and the members are resynced without that call.",
 		Example: "  pyro-cluster replicate skip bank",
-		Args:    p.Exactly("NAME"),
+		Args:    env.Exactly("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var method string
-			if err := p.call(cmd, "skip", &method, args[0]); err != nil {
+			if err := call(e, cmd, "skip", &method, args[0]); err != nil {
 				return err
 			}
-			return p.Print(cmd.OutOrStdout(), map[string]string{"skipped": method}, func(w io.Writer) { fmt.Fprintln(w, "skipped a call of", method) })
+			return e.Print(cmd.OutOrStdout(), map[string]string{"skipped": method}, func(w io.Writer) { fmt.Fprintln(w, "skipped a call of", method) })
 		},
 	}
 }
 
-func (p Program) newResume() *cobra.Command {
+func newResume(e *env.Env) *cobra.Command {
 	var allowEmpty bool
 	cmd := &cobra.Command{
 		Use:   "resume NAME",
@@ -199,9 +207,9 @@ The command returns when a member is in sync, or after --timeout if the members 
 If the backup does not contain the state, the object takes the state from a server that has kept running.  If all its pc.serve servers are newly
 started, you need --allow-empty.`,
 		Example: "  pyro-cluster replicate resume bank",
-		Args:    p.Exactly("NAME"),
+		Args:    env.Exactly("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return p.status(cmd, "resume", args[0], allowEmpty)
+			return printStatus(e, cmd, "resume", args[0], allowEmpty)
 		},
 	}
 	cmd.Flags().BoolVar(&allowEmpty, "allow-empty", false, "start from the object that was passed to pc.serve, if neither the backup nor a server has the state")

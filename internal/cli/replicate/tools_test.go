@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 )
 
 func TestFlagsThatDoNotFit(t *testing.T) {
@@ -15,7 +17,7 @@ func TestFlagsThatDoNotFit(t *testing.T) {
 		"bank --mode primry", "bank --mode=", "bank --group banks", "bank --mode primary --read balance",
 		"bank --state g,s --group banks PYRO:bank@h1:7000", "bank --state g,s --group banks --from PYRO:bank@h1:7000",
 	} {
-		if _, asked, err := run(t, "", strings.Fields(args)...); !errors.Is(err, errUsage) || len(asked) > 0 {
+		if _, asked, err := run(t, "", strings.Fields(args)...); exitCode(err) != env.ExitUsage || len(asked) > 0 {
 			t.Errorf("%s: asked %q, got %v, want an error of usage", args, asked, err)
 		}
 	}
@@ -35,7 +37,7 @@ func TestForceKeepsExistingFile(t *testing.T) {
 
 func TestFileNeedsForceForStockServers(t *testing.T) {
 	t.Parallel()
-	if _, asked, err := run(t, `{"of_package": false}`, "end", "bank", "--file", "bank.state"); !errors.Is(err, errUsage) || len(asked) != 1 {
+	if _, asked, err := run(t, `{"of_package": false}`, "end", "bank", "--file", "bank.state"); exitCode(err) != env.ExitUsage || len(asked) != 1 {
 		t.Errorf("asked %q, got %v, want an error of usage after the status", asked, err)
 	}
 }

@@ -1,6 +1,4 @@
-// Package rights has the commands of "pyro-cluster acl", which manage a cluster's access control list.
-//
-// This package is a part of the command pyro-cluster, and not a library.
+// Package rights has the command "acl", which manages a cluster's access control list.
 package rights
 
 import (
@@ -16,26 +14,24 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/acl"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/textfile"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// Program holds the dependencies that the main program supplies.
-type Program struct {
-	Connect func(cmd *cobra.Command, f func(ctx context.Context, c *naming.Client) error) error
-	Print   func(w io.Writer, value any, table func(w io.Writer)) error
-	Exactly func(names ...string) cobra.PositionalArgs
-	Usage   func(err error, hint string) error
-	Refused error // makes the program exit with 5
-	Offline func(cmd *cobra.Command) *cobra.Command
+const help = `acl manages the access control list (ACL), which determines who may look up, register and remove names, call methods, publish, subscribe,
+hold locks, and administer the cluster.
+
+The cluster stores the rules, and they apply on all nodes.  If there are no rules, everybody may do everything, except that only programs running
+on a node's own machine may administer the cluster.  See docs/rights.md for examples.`
+
+// Command returns the command "acl".
+func Command(e *env.Env) *cobra.Command {
+	return env.NewGroup("acl", "Manage the access control list (ACL)", help,
+		newSet(e), newList(e), newTest(e), newExplain(e))
 }
 
-// Commands returns the commands.
-func Commands(p Program) []*cobra.Command {
-	return []*cobra.Command{p.set(), p.list(), p.test(), p.explain()}
-}
-
-func (p Program) set() *cobra.Command {
+func newSet(e *env.Env) *cobra.Command {
 	var standard bool
 	var revision uint64
 	cmd := &cobra.Command{
@@ -47,23 +43,23 @@ func (p Program) set() *cobra.Command {
   pyro-cluster acl set --default`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if standard {
-				return p.Exactly()(cmd, args)
+				return env.Exactly()(cmd, args)
 			}
-			return p.Exactly("FILE")(cmd, args)
+			return env.Exactly("FILE")(cmd, args)
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			text := ""
 			if !standard {
 				var err error
-				if text, err = p.read(cmd, args[0]); err != nil {
+				if text, err = readRules(cmd, args[0]); err != nil {
 					return err
 				}
 			}
-			return p.Connect(cmd, func(ctx context.Context, c *naming.Client) error {
+			return e.WithClient(cmd, func(ctx context.Context, c *naming.Client) error {
 				if err := c.SetRules(ctx, text, revision); err != nil {
 					return err
 				}
-				return p.Print(cmd.OutOrStdout(), map[string]bool{"ok": true}, func(w io.Writer) {
+				return e.Print(cmd.OutOrStdout(), map[string]bool{"ok": true}, func(w io.Writer) {
 					fmt.Fprintln(w, "the rules hold")
 					fmt.Fprintln(cmd.ErrOrStderr(), "note: if the nodes have --acl-file, change that file too, or their next start undoes this")
 				})
@@ -75,13 +71,13 @@ func (p Program) set() *cobra.Command {
 	return cmd
 }
 
-// read reads and validates a file of ACL rules, and returns its text.
-func (p Program) read(cmd *cobra.Command, file string) (string, error) {
+// readRules reads and validates a file of ACL rules, and returns its text.
+func readRules(cmd *cobra.Command, file string) (string, error) {
 	in := cmd.InOrStdin()
 	if file != "-" {
 		f, err := os.Open(file)
 		if err != nil {
-			return "", p.Usage(err, "name a file with rules")
+			return "", env.UsageError(err, "name a file with rules")
 		}
 		defer f.Close()
 		in = f
@@ -95,7 +91,7 @@ func (p Program) read(cmd *cobra.Command, file string) (string, error) {
 		err = r.Check()
 	}
 	if err != nil {
-		return "", p.Usage(fmt.Errorf("%s: %w", file, err), "see docs/rights.md for an example")
+		return "", env.UsageError(fmt.Errorf("%s: %w", file, err), "see docs/rights.md for an example")
 	}
 	warn(cmd, string(text))
 	return string(text), nil
@@ -118,15 +114,15 @@ type rules struct {
 	By       string     `json:"by"`
 }
 
-func (p Program) list() *cobra.Command {
+func newList(e *env.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:     "list",
 		Aliases: []string{"ls", "show"},
 		Short:   "Print the ACL",
 		Example: "  pyro-cluster acl list > rules.yaml",
-		Args:    p.Exactly(),
+		Args:    env.Exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return p.Connect(cmd, func(ctx context.Context, c *naming.Client) error {
+			return e.WithClient(cmd, func(ctx context.Context, c *naming.Client) error {
 				now, err := c.Rules(ctx)
 				if err != nil {
 					return err
@@ -140,7 +136,7 @@ func (p Program) list() *cobra.Command {
 					r.Changed = &now.Changed
 					what = fmt.Sprintf("set by %s at %s, revision %d", now.Actor, now.Changed.Format(time.DateTime), now.Revision)
 				}
-				return p.Print(cmd.OutOrStdout(), r, func(w io.Writer) { fmt.Fprintf(w, "# %s\n%s", what, r.Text) })
+				return e.Print(cmd.OutOrStdout(), r, func(w io.Writer) { fmt.Fprintf(w, "# %s\n%s", what, r.Text) })
 			})
 		},
 	}
@@ -159,7 +155,7 @@ func (q *question) add(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&q.local, "local", false, "assume that the caller runs on a node's own machine")
 }
 
-func (p Program) test() *cobra.Command {
+func newTest(e *env.Env) *cobra.Command {
 	var q question
 	cmd := &cobra.Command{
 		Use:   "test FILE --do ACTION:NAME",
@@ -168,20 +164,20 @@ func (p Program) test() *cobra.Command {
 code is 0 if the action is allowed, and 5 if it is denied.`,
 		Example: `  pyro-cluster acl test rules.yaml --as joe --do call:bank.deposit
   pyro-cluster acl test rules.yaml --local --do admin`,
-		Args: p.Exactly("FILE"),
+		Args: env.Exactly("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			text, err := p.read(cmd, args[0])
+			text, err := readRules(cmd, args[0])
 			if err != nil {
 				return err
 			}
-			return p.decide(cmd, text, q)
+			return decide(e, cmd, text, q)
 		},
 	}
 	q.add(cmd)
-	return p.Offline(cmd)
+	return env.Offline(cmd)
 }
 
-func (p Program) explain() *cobra.Command {
+func newExplain(e *env.Env) *cobra.Command {
 	var q question
 	cmd := &cobra.Command{
 		Use:   "explain --do ACTION:NAME",
@@ -190,9 +186,9 @@ func (p Program) explain() *cobra.Command {
 permissions, and shows the identity that the cluster sees for you.  The exit code is 0 if the action is allowed, and 5 if it is denied.`,
 		Example: `  pyro-cluster acl explain --do admin
   pyro-cluster acl explain --as joe --do call:bank.deposit`,
-		Args: p.Exactly(),
+		Args: env.Exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return p.Connect(cmd, func(ctx context.Context, c *naming.Client) error {
+			return e.WithClient(cmd, func(ctx context.Context, c *naming.Client) error {
 				// The warning comes last, because a server that hangs could use up the time for the answer.
 				defer warnIfUnenforced(ctx, cmd, c, q.do)
 				if cmd.Flags().Changed("as") || q.local {
@@ -204,17 +200,17 @@ permissions, and shows the identity that the cluster sees for you.  The exit cod
 						now.Text = acl.Default
 					}
 					warn(cmd, now.Text)
-					return p.decide(cmd, now.Text, q)
+					return decide(e, cmd, now.Text, q)
 				}
 				do, name, err := acl.ParseAction(q.do)
 				if err != nil {
-					return p.badAction(q.do, err)
+					return badAction(q.do, err)
 				}
 				allowed, reason, err := c.Explain(ctx, do, name)
 				if err != nil {
 					return err
 				}
-				return p.answer(cmd, allowed, reason)
+				return printAnswer(e, cmd, allowed, reason)
 			})
 		},
 	}
@@ -234,37 +230,37 @@ func warnIfUnenforced(ctx context.Context, cmd *cobra.Command, c *naming.Client,
 	}
 }
 
-func (p Program) badAction(do string, err error) error {
+func badAction(do string, err error) error {
 	err = fmt.Errorf("--do: %w", err)
 	if do == "" {
 		err = errors.New("no --do")
 	}
-	return p.Usage(err, "give --do call:bank.deposit, for instance")
+	return env.UsageError(err, "give --do call:bank.deposit, for instance")
 }
 
 // decide evaluates q against the ACL rules in text, and prints the decision.
-func (p Program) decide(cmd *cobra.Command, text string, q question) error {
+func decide(e *env.Env, cmd *cobra.Command, text string, q question) error {
 	r, err := acl.Parse(text)
 	if err != nil {
 		return err
 	}
 	do, name, err := acl.ParseAction(q.do)
 	if err != nil {
-		return p.badAction(q.do, err)
+		return badAction(q.do, err)
 	}
 	d := r.Decide(acl.Caller{Name: q.who, Local: q.local}, do, name)
-	return p.answer(cmd, d.Allowed, d.String())
+	return printAnswer(e, cmd, d.Allowed, d.String())
 }
 
-func (p Program) answer(cmd *cobra.Command, allowed bool, reason string) error {
+func printAnswer(e *env.Env, cmd *cobra.Command, allowed bool, reason string) error {
 	type decision struct {
 		Allowed bool   `json:"allowed"`
 		Reason  string `json:"reason"`
 	}
 	word := map[bool]string{true: "allowed", false: "refused"}[allowed]
-	err := p.Print(cmd.OutOrStdout(), decision{allowed, reason}, func(w io.Writer) { fmt.Fprintf(w, "%s: %s\n", word, reason) })
+	err := e.Print(cmd.OutOrStdout(), decision{allowed, reason}, func(w io.Writer) { fmt.Fprintf(w, "%s: %s\n", word, reason) })
 	if err == nil && !allowed {
-		err = p.Refused
+		err = env.ExitStatus(env.ExitRefused)
 	}
 	return err
 }

@@ -1,7 +1,5 @@
 // Package support has the command "support bundle", which collects the logs, state, metrics and
 // profiles of a cluster in one file.
-//
-// This package is a part of the command pyro-cluster, and not a library.
 package support
 
 import (
@@ -27,36 +25,18 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/support"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// Program holds the dependencies that the main program supplies.
-type Program struct {
-	Version string
-	// Client returns a client of the nodes that the flags name, and Proxy how to connect to nodes.
-	Client func() (*naming.Client, error)
-	Proxy  func() (core.ProxyOptions, error)
-	// Events runs f with a client of the event servers.
-	Events func(ctx context.Context, f func(ctx context.Context, c *events.Client) error) error
-	// Context ends with the command, or after --timeout.
-	Context func(cmd *cobra.Command) (context.Context, context.CancelFunc, error)
-	// Origin says where the value of a flag comes from.
-	Origin func(f *pflag.Flag) string
-	// Print writes value as JSON, or calls text for the human-readable form.
-	Print func(w io.Writer, value any, text func(w io.Writer)) error
-	// Error adds an exit code and a hint to an error of the client.
-	Error func(err error) error
-	// Usage returns a usage error with a hint.
-	Usage func(err error, hint string) error
+// Command returns the command "support".
+func Command(e *env.Env) *cobra.Command {
+	return env.NewGroup("support", "Collect diagnostics for troubleshooting", "support collects diagnostics for troubleshooting a cluster.", newBundle(e))
 }
 
-// Help is the help of "support".
-const Help = `support collects diagnostics for troubleshooting a cluster.`
-
-// Bundle returns the command "support bundle".
-func Bundle(p Program) *cobra.Command {
+func newBundle(e *env.Env) *cobra.Command {
 	var hide bool
 	var logs []string
 	cmd := &cobra.Command{
@@ -74,7 +54,7 @@ addresses are not hidden.  Review the file before you share it.`,
   pyro-cluster support bundle trouble.tar.gz --hide-names --log /var/log/bank.log`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 1 {
-				return p.Usage(fmt.Errorf("got %d arguments, want one FILE at most", len(args)), `see "pyro-cluster support bundle --help"`)
+				return env.UsageError(fmt.Errorf("got %d arguments, want one FILE at most", len(args)), `see "pyro-cluster support bundle --help"`)
 			}
 			return nil
 		},
@@ -87,9 +67,9 @@ addresses are not hidden.  Review the file before you share it.`,
 			// Create the file first, so that a bad path fails before any node is queried.
 			f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 			if err != nil {
-				return p.Usage(err, "name a file that does not exist yet, in a directory where you may write")
+				return env.UsageError(err, "name a file that does not exist yet, in a directory where you may write")
 			}
-			b, err := p.gather(cmd, logs, hide)
+			b, err := gather(e, cmd, logs, hide)
 			if err == nil {
 				err = b.write(f, strings.TrimSuffix(filepath.Base(path), ".tar.gz"), now)
 			}
@@ -100,11 +80,11 @@ addresses are not hidden.  Review the file before you share it.`,
 				fmt.Fprintln(cmd.ErrOrStderr(), "missing:", line)
 			}
 			value := map[string]any{"file": path, "files": len(b.files), "missing": b.missing}
-			if err := p.Print(cmd.OutOrStdout(), value, func(w io.Writer) { fmt.Fprintf(w, "saved %s with %d files\n", path, len(b.files)) }); err != nil {
+			if err := e.Print(cmd.OutOrStdout(), value, func(w io.Writer) { fmt.Fprintf(w, "saved %s with %d files\n", path, len(b.files)) }); err != nil {
 				return err
 			}
 			if b.silence != nil {
-				return p.Error(b.silence)
+				return e.ViewsError(b.silence)
 			}
 			return nil
 		},
@@ -163,36 +143,36 @@ func (b *bundle) addJSON(name, about string, get func(ctx context.Context) (any,
 }
 
 // gather collects all parts, in at most about twice --timeout.
-func (p Program) gather(cmd *cobra.Command, logs []string, hide bool) (*bundle, error) {
-	if _, cancel, err := p.Context(cmd); err != nil {
+func gather(e *env.Env, cmd *cobra.Command, logs []string, hide bool) (*bundle, error) {
+	if _, cancel, err := e.Context(cmd); err != nil {
 		return nil, err
 	} else {
 		cancel()
 	}
-	proxy, err := p.Proxy()
+	proxy, err := e.NodeProxy()
 	if err != nil {
 		return nil, err
 	}
-	names, err := p.Client()
+	names, err := e.Client()
 	if err != nil {
 		return nil, err
 	}
 	defer names.Close()
 	secret, _ := proxy.Handshake.(string)
 	b := &bundle{missing: []string{}, redactor: support.NewRedactor([]string{secret}), timeout: func() (context.Context, context.CancelFunc) {
-		ctx, cancel, _ := p.Context(cmd) // fails only for a bad --timeout, which was checked above
+		ctx, cancel, _ := e.Context(cmd) // fails only for a bad --timeout, which was checked above
 		return ctx, cancel
 	}}
 	for _, path := range logs {
 		b.add(support.UserLogs+strings.ReplaceAll(strings.Trim(filepath.ToSlash(path), "/"), "/", "_"), "the end of "+path, func(context.Context) ([]byte, error) { return support.TailFile(path) })
 	}
 	b.addJSON("command.json", "this command: its version and settings", func(context.Context) (any, error) {
-		return map[string]any{"version": p.Version, "settings": Settings(cmd.Flags(), p.Origin)}, nil
+		return map[string]any{"version": e.Version, "settings": Settings(cmd.Flags())}, nil
 	})
-	nodes := p.addState(b, names)
-	p.addNodes(b, nodes, proxy)
+	nodes := addState(e, b, names)
+	addNodes(b, nodes, proxy)
 	if hide {
-		if err := b.hideNames(names, p.Events); err != nil {
+		if err := b.hideNames(names, e.WithEvents); err != nil {
 			return nil, fmt.Errorf("--hide-names: the names cannot be read: %w", err)
 		}
 	}
@@ -204,7 +184,7 @@ func (p Program) gather(cmd *cobra.Command, logs []string, hide bool) (*bundle, 
 const historyTail = 500
 
 // addState collects the cluster-wide state, and returns the nodes.
-func (p Program) addState(b *bundle, names *naming.Client) []diagnosis.Node {
+func addState(e *env.Env, b *bundle, names *naming.Client) []diagnosis.Node {
 	ctx, cancel := b.timeout()
 	defer cancel()
 	ctx, stop := context.WithTimeout(ctx, 3*time.Second) // a node waits 2 s for an unresponsive peer
@@ -227,7 +207,7 @@ func (p Program) addState(b *bundle, names *naming.Client) []diagnosis.Node {
 		return changes[max(0, len(changes)-historyTail):], err
 	})
 	b.addJSON("topics.json", "topics, and who subscribes to them", func(ctx context.Context) (topics any, err error) {
-		err = p.Events(ctx, func(ctx context.Context, c *events.Client) (err error) {
+		err = e.WithEvents(ctx, func(ctx context.Context, c *events.Client) (err error) {
 			topics, err = c.Topics(ctx)
 			return err
 		})
@@ -237,7 +217,7 @@ func (p Program) addState(b *bundle, names *naming.Client) []diagnosis.Node {
 }
 
 // addNodes collects the diagnostics of each node.
-func (p Program) addNodes(b *bundle, nodes []diagnosis.Node, proxy core.ProxyOptions) {
+func addNodes(b *bundle, nodes []diagnosis.Node, proxy core.ProxyOptions) {
 	for _, n := range nodes {
 		name := cmp.Or(n.Name, n.ID)
 		if !n.Alive {
@@ -369,12 +349,12 @@ func (b *bundle) readme(at time.Time) []byte {
 	return text.Bytes()
 }
 
-// Settings lists the flags for a bundle.  origin says where the value of a flag comes from.
-func Settings(flags *pflag.FlagSet, origin func(*pflag.Flag) string) []support.Setting {
+// Settings lists the flags for a bundle.
+func Settings(flags *pflag.FlagSet) []support.Setting {
 	var all []support.Setting
 	flags.VisitAll(func(f *pflag.Flag) {
 		if f.Name != "help" {
-			all = append(all, support.Setting{Flag: f.Name, Value: f.Value.String(), From: origin(f)})
+			all = append(all, support.Setting{Flag: f.Name, Value: f.Value.String(), From: env.Origin(f)})
 		}
 	})
 	return all

@@ -1,7 +1,5 @@
 // Package tls has the commands "tls init", "tls issue", "tls renew" and "tls list", which make the
 // certificates of a cluster.
-//
-// This package is a part of the command pyro-cluster, and not a library.
 package tls
 
 import (
@@ -15,37 +13,26 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
+	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/authority"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 )
+
+const help = `tls creates the certificates of a cluster.  DIR holds the CA that signs them.  Anyone who has the CA's key, ca.key, can issue a certificate
+for any identity.  So keep DIR on a machine that is not a server, and copy only what each machine needs: ca.pem, and its own certificate and key.
+
+Programs reload these files when they change, without a restart.  See docs/security.md for the flags and settings that take the files.`
+
+// Command returns the command "tls".
+func Command(e *env.Env) *cobra.Command {
+	return env.Offline(env.NewGroup("tls", "Manage the CA and the certificates of a cluster", help,
+		env.Offline(newInit(e)), env.Offline(newIssue(e)), env.Offline(newRenew(e)), env.Offline(newList(e))))
+}
 
 const day = 24 * time.Hour
 
-// Program holds the dependencies that the main program supplies.
-type Program struct {
-	// Print writes value as JSON, or calls table for the human-readable form, with tabs between cells.
-	Print func(w io.Writer, value any, table func(w io.Writer)) error
-	// Row writes a line of such a table.
-	Row func(w io.Writer, cells ...any)
-	// Exactly checks the number of arguments.
-	Exactly func(names ...string) cobra.PositionalArgs
-	// Usage returns a usage error, and NotFound one for a name that does not exist.  Both take a hint.
-	Usage, NotFound func(err error, hint string) error
-	// Choice is a flag that takes one of a few words.
-	Choice func(value *string, allowed ...string) pflag.Value
-	// Offline removes the connection flags from a command.
-	Offline func(cmd *cobra.Command) *cobra.Command
-	// NodeURI is the default subjectAltName that marks the certificate of a node.
-	NodeURI string
-}
-
-// Commands returns the commands.
-func Commands(p Program) []*cobra.Command {
-	return []*cobra.Command{p.Offline(p.init()), p.Offline(p.issue()), p.Offline(p.renew()), p.Offline(p.list())}
-}
-
-func (p Program) init() *cobra.Command {
+func newInit(e *env.Env) *cobra.Command {
 	name, days := "", 0
 	cmd := &cobra.Command{
 		Use:   "init DIR",
@@ -53,9 +40,9 @@ func (p Program) init() *cobra.Command {
 		Long: `init creates a CA in DIR: its certificate ca.pem, which is public, and its key ca.key, which must not leave DIR. The
 command never overwrites a file.`,
 		Example: "  pyro-cluster tls init pki\n  pyro-cluster tls issue pki --for node n1.example.org n2.example.org n3.example.org",
-		Args:    p.Exactly("DIR"),
+		Args:    env.Exactly("DIR"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			lifetime, err := p.lifetime(days)
+			lifetime, err := lifetimeOf(days)
 			if err != nil {
 				return err
 			}
@@ -66,7 +53,7 @@ command never overwrites a file.`,
 			if err != nil {
 				return err
 			}
-			return p.print(cmd, []authority.Entry{d.Authority()})
+			return printEntries(e, cmd, []authority.Entry{d.Authority()})
 		},
 	}
 	cmd.Flags().StringVar(&name, "name", "pyro-cluster authority", "`name` of the CA")
@@ -93,7 +80,7 @@ type issue struct {
 	replace bool
 }
 
-func (p Program) issue() *cobra.Command {
+func newIssue(e *env.Env) *cobra.Command {
 	f := issue{use: forClient}
 	cmd := &cobra.Command{
 		Use:   "issue DIR NAME...",
@@ -112,22 +99,22 @@ A client rejects a server if the name that it connects to is not in the server's
   pyro-cluster tls issue pki joe guido`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) < 2 {
-				return p.Usage(errors.New("want a DIR and at least one NAME"), fmt.Sprintf("see %q", cmd.CommandPath()+" --help"))
+				return env.UsageError(errors.New("want a DIR and at least one NAME"), fmt.Sprintf("see %q", cmd.CommandPath()+" --help"))
 			}
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			d, err := p.open(args[0])
+			d, err := open(args[0])
 			if err != nil {
 				return err
 			}
-			requests, err := p.requests(f, args[1:])
+			requests, err := requestsOf(f, args[1:])
 			if err != nil {
 				return err
 			}
 			issued, err := d.Issue(f.replace, requests...)
 			if len(issued) > 0 {
-				err = errors.Join(err, p.print(cmd, issued))
+				err = errors.Join(err, printEntries(e, cmd, issued))
 			}
 			if errors.Is(err, authority.ErrExists) {
 				return fmt.Errorf(`%w: renew it with "pyro-cluster tls renew", or give --replace`, err)
@@ -136,19 +123,19 @@ A client rejects a server if the name that it connects to is not in the server's
 		},
 	}
 	flags := cmd.Flags()
-	flags.Var(p.Choice(&f.use, forClient, forServer, forNode), "for", "what the certificates are for")
+	flags.Var(env.Choice(&f.use, forClient, forServer, forNode), "for", "what the certificates are for")
 	flags.StringSliceVar(&f.hosts, "host", nil, "additional host names and IP `addresses` of the server or node; *.example.org covers all hosts in that domain")
-	flags.StringArrayVar(&f.uris, "node-uri", []string{p.NodeURI}, "`URI` that marks a node certificate, which must match the nodes' --node-uri; may be repeated")
+	flags.StringArrayVar(&f.uris, "node-uri", []string{cluster.DefaultNodeURI}, "`URI` that marks a node certificate, which must match the nodes' --node-uri; may be repeated")
 	flags.IntVar(&f.days, "days", 365, "`number` of days for which the certificates are valid")
 	flags.BoolVar(&f.replace, "replace", false, "replace existing certificates and keys with the same names")
 	return cmd
 }
 
-func (p Program) requests(f issue, names []string) ([]authority.Request, error) {
+func requestsOf(f issue, names []string) ([]authority.Request, error) {
 	if f.use == forClient && len(f.hosts) > 0 {
-		return nil, p.Usage(errors.New("--host is for servers and nodes"), "give --for server or --for node")
+		return nil, env.UsageError(errors.New("--host is for servers and nodes"), "give --for server or --for node")
 	}
-	lifetime, err := p.lifetime(f.days)
+	lifetime, err := lifetimeOf(f.days)
 	if err != nil {
 		return nil, err
 	}
@@ -173,7 +160,7 @@ func (p Program) requests(f issue, names []string) ([]authority.Request, error) 
 	return all, nil
 }
 
-func (p Program) renew() *cobra.Command {
+func newRenew(e *env.Env) *cobra.Command {
 	days := 0
 	cmd := &cobra.Command{
 		Use:   "renew DIR [NAME...]",
@@ -183,17 +170,17 @@ func (p Program) renew() *cobra.Command {
 The keys do not change, so you only need to copy DIR/NAME.pem to the machine that uses it.  Renewal works even if the certificate's key is not in DIR.  To change a key, use "tls issue --replace".`,
 		Example: "  pyro-cluster tls renew pki\n  pyro-cluster tls renew pki joe --days 30",
 		Args: func(cmd *cobra.Command, args []string) error {
-			return p.Exactly("DIR")(cmd, args[:min(len(args), 1)])
+			return env.Exactly("DIR")(cmd, args[:min(len(args), 1)])
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			lifetime := time.Duration(0)
 			if cmd.Flags().Changed("days") {
 				var err error
-				if lifetime, err = p.lifetime(days); err != nil {
+				if lifetime, err = lifetimeOf(days); err != nil {
 					return err
 				}
 			}
-			d, err := p.open(args[0])
+			d, err := open(args[0])
 			if err != nil {
 				return err
 			}
@@ -205,18 +192,18 @@ The keys do not change, so you only need to copy DIR/NAME.pem to the machine tha
 			}
 			renewed := []authority.Entry{}
 			for _, name := range names {
-				e, renewErr := d.Renew(name, lifetime)
+				entry, renewErr := d.Renew(name, lifetime)
 				if renewErr != nil {
 					err = renewErr
 					break
 				}
-				renewed = append(renewed, e)
+				renewed = append(renewed, entry)
 			}
 			if err == nil || len(renewed) > 0 {
-				err = errors.Join(err, p.print(cmd, renewed))
+				err = errors.Join(err, printEntries(e, cmd, renewed))
 			}
 			if errors.Is(err, authority.ErrUnknown) {
-				return p.NotFound(err, `see "pyro-cluster tls list"`)
+				return env.Fail(env.ExitNotFound, err, `see "pyro-cluster tls list"`)
 			}
 			return err
 		},
@@ -235,16 +222,16 @@ func endingSoon(d *authority.Dir) (names []string, err error) {
 	return names, err
 }
 
-func (p Program) list() *cobra.Command {
+func newList(e *env.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "list DIR",
 		Short: "List certificates and their expiry dates",
 		Long: `list shows the certificates in DIR that are signed by its CA.  STATE is "ends soon" if a certificate has less than a third of its lifetime
 left.  "tls renew" renews such certificates.`,
 		Example: "  pyro-cluster tls list pki\n  pyro-cluster tls list pki -o json",
-		Args:    p.Exactly("DIR"),
+		Args:    env.Exactly("DIR"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			d, err := p.open(args[0])
+			d, err := open(args[0])
 			if err != nil {
 				return err
 			}
@@ -252,22 +239,22 @@ left.  "tls renew" renews such certificates.`,
 			if err != nil {
 				return err
 			}
-			return p.print(cmd, all)
+			return printEntries(e, cmd, all)
 		},
 	}
 }
 
-func (p Program) open(dir string) (*authority.Dir, error) {
+func open(dir string) (*authority.Dir, error) {
 	d, err := authority.Open(dir)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, p.NotFound(err, `make one with "pyro-cluster tls init"`)
+		return nil, env.Fail(env.ExitNotFound, err, `make one with "pyro-cluster tls init"`)
 	}
 	return d, err
 }
 
-func (p Program) lifetime(days int) (time.Duration, error) {
+func lifetimeOf(days int) (time.Duration, error) {
 	if days < 1 || days > 36500 {
-		return 0, p.Usage(fmt.Errorf("--days is %d", days), "give a number from 1 to 36500")
+		return 0, env.UsageError(fmt.Errorf("--days is %d", days), "give a number from 1 to 36500")
 	}
 	return time.Duration(days) * day, nil
 }
@@ -283,19 +270,19 @@ type certificate struct {
 	Key   string    `json:"key"`
 }
 
-func (p Program) print(cmd *cobra.Command, entries []authority.Entry) error {
+func printEntries(e *env.Env, cmd *cobra.Command, entries []authority.Entry) error {
 	rows := make([]certificate, len(entries))
-	for i, e := range entries {
-		rows[i] = certificate{Name: e.Name, For: use(e.Certificate), Hosts: hosts(e.Certificate), Until: e.Certificate.NotAfter, State: state(e, time.Now()), File: e.File, Key: e.Key()}
+	for i, entry := range entries {
+		rows[i] = certificate{Name: entry.Name, For: use(entry.Certificate), Hosts: hosts(entry.Certificate), Until: entry.Certificate.NotAfter, State: state(entry, time.Now()), File: entry.File, Key: entry.Key()}
 	}
-	return p.Print(cmd.OutOrStdout(), rows, func(w io.Writer) {
+	return e.Print(cmd.OutOrStdout(), rows, func(w io.Writer) {
 		if len(rows) == 0 { // only "renew" can have no rows
 			fmt.Fprintln(w, "no certificate expires soon")
 			return
 		}
-		p.Row(w, "NAME", "FOR", "UNTIL", "STATE", "FILE", "HOSTS")
+		env.Row(w, "NAME", "FOR", "UNTIL", "STATE", "FILE", "HOSTS")
 		for _, r := range rows {
-			p.Row(w, r.Name, r.For, r.Until.Local().Format(time.DateOnly), r.State, r.File, strings.Join(r.Hosts, ","))
+			env.Row(w, r.Name, r.For, r.Until.Local().Format(time.DateOnly), r.State, r.File, strings.Join(r.Hosts, ","))
 		}
 	})
 }

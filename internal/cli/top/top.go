@@ -1,7 +1,5 @@
 // Package top has the command "top", which shows what a cluster is doing, as top(1) does for a
 // machine.
-//
-// This package is a part of the command pyro-cluster, and not a library.
 package top
 
 import (
@@ -17,33 +15,13 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/escape"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
-
-// Program holds the dependencies that the main program supplies.
-type Program struct {
-	// Client returns a client of the nodes that the flags name.
-	Client func() (*naming.Client, error)
-	// Proxy returns the options for connections to the nodes.  Nil scrapes them anonymously.
-	Proxy func() (core.ProxyOptions, error)
-	// Error adds an exit code and a hint to an error of the client.
-	Error func(err error) error
-	// Print writes value as JSON, or calls text for the human-readable form.
-	Print func(w io.Writer, value any, text func(w io.Writer)) error
-	// IsJSON reports whether -o json was given.
-	IsJSON func() bool
-	// Usage returns a usage error with a hint.
-	Usage func(err error, hint string) error
-	// Exactly checks the number of arguments.
-	Exactly func(names ...string) cobra.PositionalArgs
-	// Choice is a flag that takes one of a few words.
-	Choice func(value *string, allowed ...string) pflag.Value
-}
 
 const long = `top polls the metrics of all nodes every second, and shows the activity since the previous poll: the load on each server, and which methods are called most,
 take longest or fail.  Calls are summed over all servers.  RUNNING is the average number of calls in flight.
@@ -57,9 +35,9 @@ requires permission to look up all names.
 Press c, t, f, r or b to sort by calls, time, failures, running calls or bytes.  Press o to show objects instead of methods, u to show clients, w to include
 long-polling calls such as watches, and q to quit.  With --once or -o json, or without a terminal, top prints once and exits.`
 
-// New returns the command.
-func New(p Program) *cobra.Command {
-	t := &top{Program: p}
+// Command returns the command "top".
+func Command(e *env.Env) *cobra.Command {
+	t := &top{env: e}
 	sort := string(byCalls)
 	cmd := &cobra.Command{
 		Use:   "top",
@@ -68,10 +46,10 @@ func New(p Program) *cobra.Command {
 		Example: `  pyro-cluster top
   pyro-cluster top --target bank1:8080,bank2:8080 --sort time
   pyro-cluster top -o json | jq '.methods[0]'`,
-		Args: p.Exactly(),
+		Args: env.Exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if t.every < 100*time.Millisecond {
-				return p.Usage(fmt.Errorf("--every is %v", t.every), "give a time of at least 100ms")
+				return env.UsageError(fmt.Errorf("--every is %v", t.every), "give a time of at least 100ms")
 			}
 			t.show.sort = order(sort)
 			return t.run(cmd.Context(), cmd.OutOrStdout())
@@ -87,12 +65,12 @@ func New(p Program) *cobra.Command {
 	flags.BoolVar(&t.once, "once", false, "print the table once, and exit")
 	flags.BoolVar(&t.show.byObject, "objects", false, "show one row per object instead of one per method")
 	flags.BoolVar(&t.show.byClient, "clients", false, "show the nodes' clients instead of methods")
-	flags.Var(p.Choice(&sort, words...), "sort", "column to sort the rows by")
-	return cmd
+	flags.Var(env.Choice(&sort, words...), "sort", "column to sort the rows by")
+	return env.Without(cmd, "timeout")
 }
 
 type top struct {
-	Program
+	env     *env.Env
 	targets []string
 	every   time.Duration
 	once    bool
@@ -100,7 +78,7 @@ type top struct {
 }
 
 func (t *top) run(ctx context.Context, out io.Writer) error {
-	names, err := t.Client()
+	names, err := t.env.Client()
 	if err != nil {
 		return err
 	}
@@ -108,15 +86,13 @@ func (t *top) run(ctx context.Context, out io.Writer) error {
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	defer transport.CloseIdleConnections()
 	l := &poller{names: names, http: &http.Client{Transport: transport}, targets: t.targets, found: make(chan []server, 1)}
-	if t.Proxy != nil {
-		if l.proxy, err = t.Proxy(); err != nil {
-			return err
-		}
+	if l.proxy, err = t.env.NodeProxy(); err != nil {
+		return err
 	}
 	defer l.finding.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	if !t.once && !t.IsJSON() {
+	if !t.once && !t.env.IsJSON() {
 		if f, ok := escape.Raw(out).(*os.File); ok {
 			if s, err := openScreen(f); err == nil {
 				return t.live(ctx, l, s)
@@ -125,7 +101,7 @@ func (t *top) run(ctx context.Context, out io.Writer) error {
 	}
 	before, err := l.look(ctx)
 	if err != nil {
-		return t.Error(err)
+		return t.env.ViewsError(err)
 	}
 	select {
 	case <-time.After(t.every):
@@ -134,10 +110,10 @@ func (t *top) run(ctx context.Context, out io.Writer) error {
 	}
 	now, err := l.look(ctx)
 	if err != nil {
-		return t.Error(err)
+		return t.env.ViewsError(err)
 	}
 	p := compare(before, now, t.show)
-	return t.Print(out, p, func(w io.Writer) { fmt.Fprintln(w, strings.Join(p.lines(size{}, t.show), "\n")) })
+	return t.env.Print(out, p, func(w io.Writer) { fmt.Fprintln(w, strings.Join(p.lines(size{}, t.show), "\n")) })
 }
 
 // live refreshes the screen until the user quits.

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pyro-cluster/pyro-cluster/events"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 )
 
 // topicRow is a topic or pattern as it is printed.
@@ -19,7 +20,7 @@ type topicRow struct {
 	Published uint64 `json:"published"`
 }
 
-func (p Program) list() *cobra.Command {
+func newList(e *env.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:     "topics",
 		Aliases: []string{"list"},
@@ -32,9 +33,9 @@ func (p Program) list() *cobra.Command {
   PUBLISHED  events that the node has received for the topic since it started; for a durable topic, all events ever published`,
 		Example: `  pyro-cluster events topics
   pyro-cluster events topics --ns n2:9090 -o json`,
-		Args: p.Exactly(),
+		Args: env.Exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return p.call(cmd, func(ctx context.Context, c *events.Client) error {
+			return call(e, cmd, func(ctx context.Context, c *events.Client) error {
 				topics, err := c.Topics(ctx)
 				if err != nil {
 					return err
@@ -43,10 +44,10 @@ func (p Program) list() *cobra.Command {
 				for i, t := range topics {
 					rows[i] = topicRow(t)
 				}
-				return p.Print(cmd.OutOrStdout(), rows, func(w io.Writer) {
-					p.Row(w, "PATTERN", "KIND", "STREAMS", "CALLBACKS", "NODES", "PUBLISHED")
+				return e.Print(cmd.OutOrStdout(), rows, func(w io.Writer) {
+					env.Row(w, "PATTERN", "KIND", "STREAMS", "CALLBACKS", "NODES", "PUBLISHED")
 					for _, r := range rows {
-						p.Row(w, r.Pattern, r.Kind, r.Streams, r.Callbacks, r.Nodes, r.Published)
+						env.Row(w, r.Pattern, r.Kind, r.Streams, r.Callbacks, r.Nodes, r.Published)
 					}
 				})
 			})

@@ -9,6 +9,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/deadline"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 )
 
 const (
@@ -119,7 +120,7 @@ func (p *pipe) checkNodes(ctx context.Context, c *events.Client) outage {
 		return outage{}
 	}
 	for _, try := range failed.Tries {
-		if p.IsHandshakeFailure != nil && p.IsHandshakeFailure(try.Err) {
+		if env.IsHandshakeFailure(try.Err) {
 			return outage{cause: try.Err, isRefusal: true}
 		}
 	}

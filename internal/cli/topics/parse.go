@@ -43,15 +43,6 @@ func formatTime(t time.Time) string {
 	return t.Format("2006-01-02 15:04:05.000")
 }
 
-// ParseSize reads bytes as 500MB, 10GiB or 0.
-func ParseSize(s string) (int64, error) {
-	n, err := parse.Size(s)
-	if err != nil {
-		return 0, fmt.Errorf("%q is no size: %w", s, err)
-	}
-	return n, nil
-}
-
 // place is a position in a topic.
 type place struct {
 	number uint64

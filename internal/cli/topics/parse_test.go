@@ -13,11 +13,6 @@ func TestParse(t *testing.T) {
 			t.Errorf("age %q: got %v, %v, want %v", text, got, err, want)
 		}
 	}
-	for text, want := range map[string]int64{"0": 0, "17": 17, "10GiB": 10 << 30, "1.5mb": 1_500_000, "2KB": 2000, "8B": 8, "256Mi": 256 << 20, "0.5": -1, "GB": -1, "-1": -1, "x": -1, "1e30TB": -1} {
-		if got, err := ParseSize(text); got != max(want, 0) || (err != nil) != (want < 0) {
-			t.Errorf("size %q: got %v, %v, want %v", text, got, err, want)
-		}
-	}
 	for text, want := range map[string]place{
 		"first": {number: 1}, "last": {last: true}, "0": {number: 1}, "120": {number: 120},
 		"2026-01-31T12:00:00Z": {at: time.Date(2026, 1, 31, 12, 0, 0, 0, time.UTC)}, "2026-01-31": {at: time.Date(2026, 1, 31, 0, 0, 0, 0, time.Local)},

@@ -17,6 +17,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/textfile"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 )
 
 const (
@@ -61,8 +62,8 @@ type pipe struct {
 
 // standardInput publishes each line as soon as it is there.  Its error names the lines that are in doubt.
 func (f *publication) standardInput(cmd *cobra.Command) error {
-	p := &pipe{publication: f, timeout: f.TypedTimeout(cmd), warnings: cmd.ErrOrStderr()}
-	err := f.Connect(cmd.Context(), func(ctx context.Context, c *events.Client) error {
+	p := &pipe{publication: f, timeout: f.env.TypedTimeout(cmd), warnings: cmd.ErrOrStderr()}
+	err := f.env.WithEvents(cmd.Context(), func(ctx context.Context, c *events.Client) error {
 		return p.run(ctx, c, cmd.InOrStdin())
 	})
 	switch {
@@ -91,7 +92,7 @@ func (p *pipe) run(ctx context.Context, c *events.Client, in io.Reader) error {
 	}
 	if err := <-failed; err != nil {
 		hint := fmt.Sprintf("give lines of UTF-8 or UTF-16 text, of at most %d bytes", events.MaxEventBytes)
-		return p.Usage(fmt.Errorf("standard input: %w", err), hint)
+		return env.UsageError(fmt.Errorf("standard input: %w", err), hint)
 	}
 	return nil
 }
@@ -183,7 +184,7 @@ func (p *pipe) warn(text string) {
 }
 
 // reason returns the text of an error for a warning.
-func (p *pipe) reason(err error) string { return p.Text(display.ErrorText(err.Error())) }
+func (p *pipe) reason(err error) string { return env.Printable(display.ErrorText(err.Error())) }
 
 // limited returns the context for one wait.
 func (p *pipe) limited(ctx context.Context) (context.Context, context.CancelFunc) {

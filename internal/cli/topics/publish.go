@@ -9,11 +9,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pyro-cluster/pyro-cluster/events"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 )
 
 // publication is what "events pub" is to publish.
 type publication struct {
-	Program
+	env     *env.Env
 	topic   string
 	id, key string
 	allText bool
@@ -21,8 +22,8 @@ type publication struct {
 	delay   time.Duration
 }
 
-func (p Program) pub() *cobra.Command {
-	f := &publication{Program: p}
+func newPub(e *env.Env) *cobra.Command {
+	f := &publication{env: e}
 	var delay string
 	cmd := &cobra.Command{
 		Use:     "pub TOPIC MESSAGE...|-",
@@ -46,24 +47,24 @@ With --id, a durable topic stores the event only once, however often you repeat 
 			switch {
 			case len(args) < 2:
 				got := []string{"0 arguments", "1 argument"}[len(args)]
-				return p.Usage(fmt.Errorf("got %s, want a TOPIC and at least one MESSAGE", got), seeHelp(cmd))
+				return env.UsageError(fmt.Errorf("got %s, want a TOPIC and at least one MESSAGE", got), env.SeeHelp(cmd))
 			case args[1] == "-" && len(args) > 2:
-				return p.Usage(errors.New("- and messages exclude each other"), "give one of them")
+				return env.UsageError(errors.New("- and messages exclude each other"), "give one of them")
 			case f.id != "" && (args[1] == "-" || len(args) > 2):
-				return p.Usage(errors.New("--id names one event"), "give one message")
+				return env.UsageError(errors.New("--id names one event"), "give one message")
 			}
-			return p.nonEmpty(cmd, "id")
+			return nonEmpty(cmd, "id")
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			f.topic, f.delayed = args[0], cmd.Flags().Changed("delay")
 			var err error
 			if f.delay, err = parseAge(delay); err != nil {
-				return p.Usage(fmt.Errorf("--delay: %w", err), "write it as 90s, 36h or 7d")
+				return env.UsageError(fmt.Errorf("--delay: %w", err), "write it as 90s, 36h or 7d")
 			}
 			if args[1] == "-" {
 				return f.standardInput(cmd)
 			}
-			return p.call(cmd, func(ctx context.Context, c *events.Client) error { return f.messages(ctx, c, args[1:]) })
+			return call(e, cmd, func(ctx context.Context, c *events.Client) error { return f.messages(ctx, c, args[1:]) })
 		},
 	}
 	flags := cmd.Flags()
@@ -71,7 +72,7 @@ With --id, a durable topic stores the event only once, however often you repeat 
 	flags.StringVar(&f.id, "id", "", "idempotency `key`: a durable topic ignores an event whose id it has already seen")
 	flags.StringVar(&f.key, "key", "", "`key` of the events, such as a customer id; \"events replay --latest\" prints the last event of each key (durable topics only)")
 	flags.StringVar(&delay, "delay", "0", "delay delivery to consumer groups by this `time`, such as 90s or 7d (durable topics only)")
-	return p.WithoutOutput(cmd)
+	return env.Without(cmd, "output")
 }
 
 func (f *publication) needsDurableTopic() bool {
@@ -82,7 +83,7 @@ func (f *publication) value(text string) any {
 	if f.allText {
 		return text
 	}
-	return f.Value(text)
+	return env.JSONValue(text)
 }
 
 func (f *publication) messages(ctx context.Context, c *events.Client, texts []string) error {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 )
 
 // requeued is the result of "events requeue" in JSON.
@@ -19,7 +20,7 @@ type requeued struct {
 	Old     int `json:"need_id"` // Stored data: letters from before release 0.6 do not say whether they were requeued.
 }
 
-func (p Program) requeue() *cobra.Command {
+func newRequeue(e *env.Env) *cobra.Command {
 	var durable, id string
 	cmd := &cobra.Command{
 		Use:   "requeue TOPIC --durable GROUP",
@@ -33,22 +34,22 @@ only to connecting.`,
 		Example: `  pyro-cluster events requeue orders --durable billing
   pyro-cluster events requeue orders --durable billing --id order-4711`,
 		Args: func(cmd *cobra.Command, args []string) error {
-			if err := p.Exactly("TOPIC")(cmd, args); err != nil {
+			if err := env.Exactly("TOPIC")(cmd, args); err != nil {
 				return err
 			}
 			if durable == "" {
-				return p.Usage(errors.New("got no --durable"), "name the consumer group whose jobs have failed: --durable billing")
+				return env.UsageError(errors.New("got no --durable"), "name the consumer group whose jobs have failed: --durable billing")
 			}
-			return p.nonEmpty(cmd, "id") // an empty id would requeue all dead letters
+			return nonEmpty(cmd, "id") // an empty id would requeue all dead letters
 		},
 		SuggestFor: []string{"retry", "dead"},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			beginning, cancel, err := p.Context(cmd)
+			beginning, cancel, err := e.Context(cmd)
 			if err != nil {
 				return err
 			}
 			defer cancel()
-			return p.Connect(cmd.Context(), func(ctx context.Context, c *events.Client) error {
+			return e.WithEvents(cmd.Context(), func(ctx context.Context, c *events.Client) error {
 				topic, err := c.TopicStatus(beginning, args[0]) // fail early, since Requeue retries for ever
 				if err != nil {
 					return err
@@ -64,7 +65,7 @@ only to connecting.`,
 				case id != "" && result == events.Requeued{}:
 					return fmt.Errorf("the group %q has no dead letter whose id, or whose job's id, is %q", durable, id)
 				}
-				return p.Print(cmd.OutOrStdout(), requeued(result), func(w io.Writer) { printRequeued(w, result) })
+				return e.Print(cmd.OutOrStdout(), requeued(result), func(w io.Writer) { printRequeued(w, result) })
 			})
 		},
 	}

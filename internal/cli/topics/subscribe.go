@@ -14,11 +14,13 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/introspect"
 )
 
 // subFlags are the flags of "events sub".
 type subFlags struct {
-	Program
+	env     *env.Env
 	regex   bool
 	count   int
 	policy  string
@@ -27,8 +29,8 @@ type subFlags struct {
 	from    string
 }
 
-func (p Program) sub() *cobra.Command {
-	f := &subFlags{Program: p, policy: string(events.DropOldest)}
+func newSub(e *env.Env) *cobra.Command {
+	f := &subFlags{env: e, policy: string(events.DropOldest)}
 	cmd := &cobra.Command{
 		Use:     "sub PATTERN...",
 		Aliases: []string{"subscribe"},
@@ -52,20 +54,20 @@ Lost events are reported on standard error.  --timeout applies only to connectin
 		Args: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case len(args) == 0:
-				return p.Usage(errors.New("got no arguments, want at least one PATTERN"), seeHelp(cmd))
+				return env.UsageError(errors.New("got no arguments, want at least one PATTERN"), env.SeeHelp(cmd))
 			case f.count < 0:
-				return p.Usage(fmt.Errorf("--count is %d", f.count), "give a number of events, or 0 for no end")
+				return env.UsageError(fmt.Errorf("--count is %d", f.count), "give a number of events, or 0 for no end")
 			case f.durable == "" && f.from != "":
-				return p.Usage(errors.New("--from is for durable subscriptions"), `give --durable a name, or see "pyro-cluster events replay --help"`)
+				return env.UsageError(errors.New("--from is for durable subscriptions"), `give --durable a name, or see "pyro-cluster events replay --help"`)
 			case f.durable != "" && (len(args) > 1 || f.regex):
-				return p.Usage(errors.New("a durable subscription has one topic"), "give one TOPIC, without --regex")
+				return env.UsageError(errors.New("a durable subscription has one topic"), "give one TOPIC, without --regex")
 			}
 			for _, flag := range []string{"policy", "queue"} {
 				if f.durable != "" && cmd.Flags().Changed(flag) {
 					fmt.Fprintf(cmd.ErrOrStderr(), "pyro-cluster: --%s has no effect with --durable: events wait in the topic\n", flag)
 				}
 			}
-			return p.nonEmpty(cmd, "durable")
+			return nonEmpty(cmd, "durable")
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if f.durable != "" {
@@ -77,7 +79,7 @@ Lost events are reported on standard error.  --timeout applies only to connectin
 	flags := cmd.Flags()
 	flags.BoolVar(&f.regex, "regex", false, "patterns are regular expressions")
 	flags.IntVar(&f.count, "count", 0, "exit after this `number` of events; 0 means never")
-	flags.Var(p.Choice(&f.policy, "drop-oldest", "drop-new", "block", "disconnect"), "policy", "what to do when the queue is full")
+	flags.Var(env.Choice(&f.policy, "drop-oldest", "drop-new", "block", "disconnect"), "policy", "what to do when the queue is full")
 	flags.IntVar(&f.queue, "queue", events.DefaultQueue, "`number` of events that a node buffers for a slow subscriber")
 	flags.StringVar(&f.durable, "durable", "", "`name` of a durable subscription")
 	flags.StringVar(&f.from, "from", "", "`place` where a new durable subscription starts: first, last, an offset, a time, or an age such as 2h (default: the next event)")
@@ -91,12 +93,12 @@ func (f *subFlags) run(cmd *cobra.Command, patterns []string) error {
 	} else {
 		opts.Topics = patterns
 	}
-	beginning, cancel, err := f.Context(cmd)
+	beginning, cancel, err := f.env.Context(cmd)
 	if err != nil {
 		return err
 	}
 	defer cancel()
-	return f.Connect(cmd.Context(), func(ctx context.Context, c *events.Client) error {
+	return f.env.WithEvents(cmd.Context(), func(ctx context.Context, c *events.Client) error {
 		s, err := c.Subscribe(beginning, opts)
 		if err != nil {
 			return err
@@ -105,13 +107,13 @@ func (f *subFlags) run(cmd *cobra.Command, patterns []string) error {
 		seen := 0
 		for e, err := range s.All(ctx) {
 			if lost, ok := errors.AsType[*events.LostError](err); ok {
-				fmt.Fprintln(cmd.ErrOrStderr(), "pyro-cluster:", f.Text(lost.Error()))
+				fmt.Fprintln(cmd.ErrOrStderr(), "pyro-cluster:", env.Printable(lost.Error()))
 				continue
 			}
 			if err != nil {
 				return err
 			}
-			if err := f.printEvent(cmd.OutOrStdout(), &e); err != nil {
+			if err := printEvent(f.env, cmd.OutOrStdout(), &e); err != nil {
 				return err
 			}
 			seen++
@@ -124,21 +126,21 @@ func (f *subFlags) run(cmd *cobra.Command, patterns []string) error {
 }
 
 func (f *subFlags) runDurable(cmd *cobra.Command, topic string) error {
-	beginning, cancel, err := f.Context(cmd)
+	beginning, cancel, err := f.env.Context(cmd)
 	if err != nil {
 		return err
 	}
 	defer cancel()
-	return f.Connect(cmd.Context(), func(ctx context.Context, c *events.Client) error {
+	return f.env.WithEvents(cmd.Context(), func(ctx context.Context, c *events.Client) error {
 		o := events.DurableOptions{}
 		if f.from != "" {
-			if o.From, err = f.place(beginning, c, topic, "--from", f.from); err != nil {
+			if o.From, err = offsetOf(beginning, c, topic, "--from", f.from); err != nil {
 				return err
 			}
 		}
 		s, err := c.SubscribeDurable(beginning, topic, f.durable, o)
 		if err != nil {
-			return f.explainOffset("--from", err)
+			return explainOffset("--from", err)
 		}
 		defer s.Close()
 		return f.follow(ctx, s, cmd.OutOrStdout(), cmd.ErrOrStderr())
@@ -157,7 +159,7 @@ func (f *subFlags) follow(ctx context.Context, s *events.DurableSubscription, ou
 			if e.Lost > 0 {
 				fmt.Fprintln(stderr, "pyro-cluster:", &events.LostError{Count: e.Lost, Reason: "dropped by retention or a purge before they were handled"})
 			}
-			err = f.printEvent(out, &e)
+			err = printEvent(f.env, out, &e)
 		}
 		if err == nil {
 			printed <- e
@@ -187,7 +189,7 @@ func acknowledge(s *events.DurableSubscription, printed <-chan events.Event) (er
 	return err
 }
 
-func (p Program) replay() *cobra.Command {
+func newReplay(e *env.Env) *cobra.Command {
 	var from string
 	var latest bool
 	cmd := &cobra.Command{
@@ -202,38 +204,38 @@ job's id, the number of delivery attempts and the last error.
   pyro-cluster events replay dead.orders.billing`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if latest && cmd.Flags().Changed("from") {
-				return p.Usage(errors.New("--latest looks at all events"), "leave --from out")
+				return env.UsageError(errors.New("--latest looks at all events"), "leave --from out")
 			}
-			return p.Exactly("TOPIC")(cmd, args)
+			return env.Exactly("TOPIC")(cmd, args)
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			out := cmd.OutOrStdout()
-			beginning, cancel, err := p.Context(cmd)
+			beginning, cancel, err := e.Context(cmd)
 			if err != nil {
 				return err
 			}
 			defer cancel()
-			return p.Connect(cmd.Context(), func(ctx context.Context, c *events.Client) error {
+			return e.WithEvents(cmd.Context(), func(ctx context.Context, c *events.Client) error {
 				if _, err := c.TopicStatus(beginning, args[0]); err != nil { // fail early, since Replay retries for ever
 					return err
 				}
 				if latest {
 					list, err := c.Latest(ctx, args[0])
 					for i := range list {
-						err = errors.Join(err, p.printEvent(out, &list[i]))
+						err = errors.Join(err, printEvent(e, out, &list[i]))
 					}
 					return err
 				}
-				number, err := p.place(beginning, c, args[0], "--from", from)
+				number, err := offsetOf(beginning, c, args[0], "--from", from)
 				if err != nil {
 					return err
 				}
-				for e, err := range c.Replay(ctx, args[0], number) {
+				for event, err := range c.Replay(ctx, args[0], number) {
 					if err == nil {
-						err = p.printEvent(out, &e)
+						err = printEvent(e, out, &event)
 					}
 					if err != nil {
-						return p.explainOffset("--from", err)
+						return explainOffset("--from", err)
 					}
 				}
 				return nil
@@ -266,14 +268,14 @@ type letter struct {
 
 // printEvent prints an event on one line.  In text form, a dead letter's details follow on further
 // lines.
-func (p Program) printEvent(w io.Writer, e *events.Event) error {
-	v, err := e.Message()
+func printEvent(e *env.Env, w io.Writer, event *events.Event) error {
+	v, err := event.Message()
 	if err != nil {
 		return err
 	}
-	message := p.JSON(v)
-	if p.IsJSON() {
-		return encodeLine(w, printed{e.Time.UTC(), e.Topic, e.Number, e.ID, e.Key, e.Lost, message, (*letter)(e.Letter)})
+	message := introspect.JSON(v)
+	if e.IsJSON() {
+		return encodeLine(w, printed{event.Time.UTC(), event.Topic, event.Number, event.ID, event.Key, event.Lost, message, (*letter)(event.Letter)})
 	}
 	text, ok := message.(string)
 	if _, isText := v.(string); !ok || !isText {
@@ -283,22 +285,22 @@ func (p Program) printEvent(w io.Writer, e *events.Event) error {
 		}
 		text = string(raw)
 	}
-	_, err = fmt.Fprintf(w, "%s  %s  %s\n", formatTime(e.Time), p.Text(e.Topic), p.Text(text))
-	if err == nil && e.Letter != nil {
-		err = p.printLetter(w, e)
+	_, err = fmt.Fprintf(w, "%s  %s  %s\n", formatTime(event.Time), env.Printable(event.Topic), env.Printable(text))
+	if err == nil && event.Letter != nil {
+		err = printLetter(w, event)
 	}
 	return err
 }
 
-func (p Program) printLetter(w io.Writer, e *events.Event) error {
-	summary := "letter " + e.ID
-	if e.Letter.ID != "" {
-		summary += ", job " + e.Letter.ID
+func printLetter(w io.Writer, event *events.Event) error {
+	summary := "letter " + event.ID
+	if event.Letter.ID != "" {
+		summary += ", job " + event.Letter.ID
 	}
-	summary += ", " + display.Count(e.Letter.Attempts, "attempt")
-	lines := slices.AppendSeq([]string{summary}, strings.Lines(e.Letter.Error))
+	summary += ", " + display.Count(event.Letter.Attempts, "attempt")
+	lines := slices.AppendSeq([]string{summary}, strings.Lines(event.Letter.Error))
 	for _, line := range lines {
-		if _, err := fmt.Fprintf(w, "    %s\n", p.Text(strings.TrimRight(line, "\r\n"))); err != nil {
+		if _, err := fmt.Fprintf(w, "    %s\n", env.Printable(strings.TrimRight(line, "\r\n"))); err != nil {
 			return err
 		}
 	}

@@ -1,6 +1,4 @@
 // Package topics has the command "events" and its subcommands.
-//
-// This package is a part of the command pyro-cluster, and not a library.
 package topics
 
 import (
@@ -9,57 +7,30 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 )
 
-// Program holds the dependencies that the main program supplies.
-type Program struct {
-	// Connect runs f with a client of the nodes that the flags name, and returns its error as the
-	// program reports it.
-	Connect func(ctx context.Context, f func(ctx context.Context, c *events.Client) error) error
-	// Context ends with the command, or after --timeout.
-	Context func(cmd *cobra.Command) (context.Context, context.CancelFunc, error)
-	// TypedTimeout returns the --timeout of the command line, or zero.  That of a variable or a context
-	// does not count, since it is meant for commands that end by themselves.
-	TypedTimeout func(cmd *cobra.Command) time.Duration
-	// IsHandshakeFailure reports whether a node has answered, but disagrees on TLS or credentials.
-	// It may be nil.
-	IsHandshakeFailure func(err error) bool
-	// Print writes value as JSON, or calls table for the human-readable form, with tabs between cells.
-	Print func(w io.Writer, value any, table func(w io.Writer)) error
-	// Row writes a line of such a table.
-	Row func(w io.Writer, cells ...any)
-	// IsJSON reports whether -o json was given.
-	IsJSON func() bool
-	// Value parses a command-line argument, and JSON converts a message to a value that encodes as
-	// JSON.
-	Value func(arg string) any
-	JSON  func(message any) any
-	// Text returns a text without control characters.
-	Text func(s string) string
-	// Usage returns a usage error with a hint.
-	Usage func(err error, hint string) error
-	// Exactly checks the number of arguments. WithoutOutput refuses the flag -o.
-	Exactly       func(names ...string) cobra.PositionalArgs
-	WithoutOutput func(cmd *cobra.Command) *cobra.Command
-	// Choice is a flag that takes one of a few words.
-	Choice func(value *string, allowed ...string) pflag.Value
+const help = `events publishes events to topics, and prints the events that others publish.  Every node runs an event server, and an event published on one
+node reaches the subscribers on all nodes.
+
+By default, an event is delivered at most once, and only to clients that are subscribed at that moment.  "events create" makes a topic durable.
+A quorum of the nodes then has each event on disk before "pub" returns, and the event is delivered to each durable (named) subscription until it
+is acknowledged.  See docs/events.md.`
+
+// Command returns the command "events".
+func Command(e *env.Env) *cobra.Command {
+	cmd := env.NewGroup("events", "Publish and subscribe to events; inspect jobs and dead letters", help,
+		newCreate(e), newPub(e), newSub(e), newReplay(e), newInfo(e), newRequeue(e), newPurge(e), newRemove(e), newList(e))
+	cmd.SuggestFor = []string{"jobs", "queue", "topics"}
+	return cmd
 }
 
-// Commands returns the commands below "events".
-func Commands(p Program) []*cobra.Command {
-	return []*cobra.Command{p.create(), p.pub(), p.sub(), p.replay(), p.info(), p.requeue(), p.purge(), p.remove(), p.list()}
-}
-
-func seeHelp(cmd *cobra.Command) string { return fmt.Sprintf(`see "%s --help"`, cmd.CommandPath()) }
-
-func (p Program) create() *cobra.Command {
+func newCreate(e *env.Env) *cobra.Command {
 	var keep, maxBytes string
 	var maxEvents int64
 	cmd := &cobra.Command{
@@ -69,24 +40,24 @@ func (p Program) create() *cobra.Command {
 oldest events are dropped. If the topic is already durable, the command sets new limits.`,
 		Example: `  pyro-cluster events create orders --keep 7d --max-bytes 10GiB
   pyro-cluster events create temperatures --max-events 1000`,
-		Args: p.Exactly("TOPIC"),
+		Args: env.Exactly("TOPIC"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o := events.TopicOptions{MaxEvents: maxEvents}
 			var err error
 			if o.Keep, err = parseAge(keep); err != nil {
-				return p.Usage(fmt.Errorf("--keep: %w", err), "write it as 90s, 36h or 7d")
+				return env.UsageError(fmt.Errorf("--keep: %w", err), "write it as 90s, 36h or 7d")
 			}
-			if o.MaxBytes, err = ParseSize(maxBytes); err != nil {
-				return p.Usage(fmt.Errorf("--max-bytes: %w", err), "write it as 500MB or 10GiB")
+			if o.MaxBytes, err = env.ParseSize(maxBytes); err != nil {
+				return env.UsageError(fmt.Errorf("--max-bytes: %w", err), "write it as 500MB or 10GiB")
 			}
 			if maxEvents < 0 {
-				return p.Usage(fmt.Errorf("--max-events is %d", maxEvents), "give a number of events, or 0 for no limit")
+				return env.UsageError(fmt.Errorf("--max-events is %d", maxEvents), "give a number of events, or 0 for no limit")
 			}
-			return p.call(cmd, func(ctx context.Context, c *events.Client) error {
+			return call(e, cmd, func(ctx context.Context, c *events.Client) error {
 				if err := c.CreateTopic(ctx, args[0], o); err != nil {
 					return err
 				}
-				return p.done(cmd, "created", args[0])
+				return printDone(e, cmd, "created", args[0])
 			})
 		},
 	}
@@ -98,17 +69,17 @@ oldest events are dropped. If the topic is already durable, the command sets new
 }
 
 // call runs f with a client, for at most --timeout.
-func (p Program) call(cmd *cobra.Command, f func(ctx context.Context, c *events.Client) error) error {
-	ctx, cancel, err := p.Context(cmd)
+func call(e *env.Env, cmd *cobra.Command, f func(ctx context.Context, c *events.Client) error) error {
+	ctx, cancel, err := e.Context(cmd)
 	if err != nil {
 		return err
 	}
 	defer cancel()
-	return p.Connect(ctx, f)
+	return e.WithEvents(ctx, f)
 }
 
-func (p Program) done(cmd *cobra.Command, what, name string) error {
-	return p.Print(cmd.OutOrStdout(), map[string]string{what: name}, func(w io.Writer) { fmt.Fprintf(w, "%s %s\n", what, p.Text(name)) })
+func printDone(e *env.Env, cmd *cobra.Command, what, name string) error {
+	return e.Print(cmd.OutOrStdout(), map[string]string{what: name}, func(w io.Writer) { fmt.Fprintf(w, "%s %s\n", what, env.Printable(name)) })
 }
 
 // status is a durable topic as it is printed.
@@ -148,7 +119,7 @@ type problem struct {
 	Detail       string             `json:"detail"`
 }
 
-func (p Program) info() *cobra.Command {
+func newInfo(e *env.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "info TOPIC",
 		Short: "Show the offsets and subscriptions of a durable topic",
@@ -161,9 +132,9 @@ func (p Program) info() *cobra.Command {
 Subscriptions that are stuck or have lost events are listed with their PROBLEM.`,
 		Example: `  pyro-cluster events info orders
   pyro-cluster events info orders -o json`,
-		Args: p.Exactly("TOPIC"),
+		Args: env.Exactly("TOPIC"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return p.call(cmd, func(ctx context.Context, c *events.Client) error {
+			return call(e, cmd, func(ctx context.Context, c *events.Client) error {
 				t, err := c.TopicStatus(ctx, args[0])
 				if err != nil {
 					return err
@@ -173,20 +144,20 @@ Subscriptions that are stuck or have lost events are listed with their PROBLEM.`
 					s.Subscriptions = append(s.Subscriptions, subscription(x))
 				}
 				if len(t.Subscriptions) > 0 {
-					s.Problems = p.problems(ctx, c, t.Topic, cmd.ErrOrStderr())
+					s.Problems = problemsOf(ctx, c, t.Topic, cmd.ErrOrStderr())
 				}
-				return p.Print(cmd.OutOrStdout(), s, func(w io.Writer) { p.printStatus(w, &s) })
+				return e.Print(cmd.OutOrStdout(), s, func(w io.Writer) { printStatus(w, &s) })
 			})
 		},
 	}
 }
 
-// problems returns the problems of a topic's subscriptions.  A failure is only a warning, since the
+// problemsOf returns the problems of a topic's subscriptions.  A failure is only a warning, since the
 // rest of the status is still useful.
-func (p Program) problems(ctx context.Context, c *events.Client, topic string, stderr io.Writer) (list []problem) {
+func problemsOf(ctx context.Context, c *events.Client, topic string, stderr io.Writer) (list []problem) {
 	all, err := c.Problems(ctx)
 	if err != nil {
-		fmt.Fprintln(stderr, "pyro-cluster: problems of the subscriptions are unknown:", p.Text(err.Error()))
+		fmt.Fprintln(stderr, "pyro-cluster: problems of the subscriptions are unknown:", env.Printable(err.Error()))
 	}
 	for _, x := range all {
 		if x.Topic == topic {
@@ -196,27 +167,27 @@ func (p Program) problems(ctx context.Context, c *events.Client, topic string, s
 	return list
 }
 
-func (p Program) printStatus(w io.Writer, s *status) {
-	p.Row(w, "TOPIC", "EVENTS", "FIRST", "LAST", "BYTES", "RETENTION", "MAX BYTES", "MAX EVENTS")
-	p.Row(w, s.Topic, s.Events, s.First, s.Last, s.Bytes, s.Keep, orNone(s.MaxBytes), orNone(s.MaxEvents))
+func printStatus(w io.Writer, s *status) {
+	env.Row(w, "TOPIC", "EVENTS", "FIRST", "LAST", "BYTES", "RETENTION", "MAX BYTES", "MAX EVENTS")
+	env.Row(w, s.Topic, s.Events, s.First, s.Last, s.Bytes, s.Keep, orNone(s.MaxBytes), orNone(s.MaxEvents))
 	if len(s.Subscriptions) == 0 {
 		return
 	}
 	fmt.Fprintln(w)
-	p.Row(w, "SUBSCRIPTION", "PENDING", "WAITING", "DEAD", "NEXT", "MAX ATTEMPTS", "DEAD-LETTER", "CALLBACK")
+	env.Row(w, "SUBSCRIPTION", "PENDING", "WAITING", "DEAD", "NEXT", "MAX ATTEMPTS", "DEAD-LETTER", "CALLBACK")
 	for _, x := range s.Subscriptions {
 		if x.Callbacks > 1 {
 			x.Callback += fmt.Sprintf(" and %d more", x.Callbacks-1)
 		}
-		p.Row(w, x.Name, x.Pending, x.Waiting, x.DeadLetters, x.Next, orNone(int64(x.Tries)), x.Dead, x.Callback)
+		env.Row(w, x.Name, x.Pending, x.Waiting, x.DeadLetters, x.Next, orNone(int64(x.Tries)), x.Dead, x.Callback)
 	}
 	if len(s.Problems) == 0 {
 		return
 	}
 	fmt.Fprintln(w)
-	p.Row(w, "SUBSCRIPTION", "PROBLEM", "DETAIL")
+	env.Row(w, "SUBSCRIPTION", "PROBLEM", "DETAIL")
 	for _, x := range s.Problems {
-		p.Row(w, x.Subscription, string(x.Kind), x.Detail)
+		env.Row(w, x.Subscription, string(x.Kind), x.Detail)
 	}
 }
 
@@ -227,7 +198,7 @@ func orNone(limit int64) any {
 	return limit
 }
 
-func (p Program) purge() *cobra.Command {
+func newPurge(e *env.Env) *cobra.Command {
 	var before string
 	cmd := &cobra.Command{
 		Use:   "purge TOPIC --before PLACE",
@@ -237,22 +208,22 @@ receive the dropped events.  An offset beyond the end of the topic is an error. 
 		Example: `  pyro-cluster events purge orders --before 120000
   pyro-cluster events purge orders --before 30d`,
 		Args: func(cmd *cobra.Command, args []string) error {
-			if err := p.Exactly("TOPIC")(cmd, args); err != nil || before != "" {
+			if err := env.Exactly("TOPIC")(cmd, args); err != nil || before != "" {
 				return err
 			}
-			return p.Usage(errors.New("got no --before"), "say which is the first event to keep: --before 120000")
+			return env.UsageError(errors.New("got no --before"), "say which is the first event to keep: --before 120000")
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return p.call(cmd, func(ctx context.Context, c *events.Client) error {
-				number, err := p.place(ctx, c, args[0], "--before", before)
+			return call(e, cmd, func(ctx context.Context, c *events.Client) error {
+				number, err := offsetOf(ctx, c, args[0], "--before", before)
 				if err != nil {
 					return err
 				}
 				n, err := c.Purge(ctx, args[0], number)
 				if err != nil {
-					return p.explainOffset("--before", err)
+					return explainOffset("--before", err)
 				}
-				return p.Print(cmd.OutOrStdout(), map[string]int{"purged": n}, func(w io.Writer) { fmt.Fprintln(w, "purged", display.Count(n, "event")) })
+				return e.Print(cmd.OutOrStdout(), map[string]int{"purged": n}, func(w io.Writer) { fmt.Fprintln(w, "purged", display.Count(n, "event")) })
 			})
 		},
 	}
@@ -260,7 +231,7 @@ receive the dropped events.  An offset beyond the end of the topic is an error. 
 	return cmd
 }
 
-func (p Program) remove() *cobra.Command {
+func newRemove(e *env.Env) *cobra.Command {
 	var durable string
 	cmd := &cobra.Command{
 		Use:     "remove TOPIC",
@@ -271,13 +242,13 @@ that are subscribed at that moment.  With --durable, the command removes only th
 		Example: `  pyro-cluster events remove orders --durable billing
   pyro-cluster events remove orders`,
 		Args: func(cmd *cobra.Command, args []string) error {
-			if err := p.nonEmpty(cmd, "durable"); err != nil { // an empty name would remove the whole topic
+			if err := nonEmpty(cmd, "durable"); err != nil { // an empty name would remove the whole topic
 				return err
 			}
-			return p.Exactly("TOPIC")(cmd, args)
+			return env.Exactly("TOPIC")(cmd, args)
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return p.call(cmd, func(ctx context.Context, c *events.Client) error {
+			return call(e, cmd, func(ctx context.Context, c *events.Client) error {
 				name, removed, err := args[0], false, error(nil)
 				missing := events.ErrUnknownTopic
 				if durable == "" {
@@ -292,7 +263,7 @@ that are subscribed at that moment.  With --durable, the command removes only th
 				if err != nil {
 					return err
 				}
-				return p.done(cmd, "removed", name)
+				return printDone(e, cmd, "removed", name)
 			})
 		},
 	}
@@ -301,27 +272,27 @@ that are subscribed at that moment.  With --durable, the command removes only th
 }
 
 // nonEmpty rejects a flag that was given with an empty value, as from an unset shell variable.
-func (p Program) nonEmpty(cmd *cobra.Command, flag string) error {
+func nonEmpty(cmd *cobra.Command, flag string) error {
 	if f := cmd.Flags().Lookup(flag); f.Changed && f.Value.String() == "" {
-		return p.Usage(fmt.Errorf("--%s is empty", flag), "give a name, or leave the flag out")
+		return env.UsageError(fmt.Errorf("--%s is empty", flag), "give a name, or leave the flag out")
 	}
 	return nil
 }
 
 // explainOffset adds advice to the error for an offset beyond the end, which is often a date.
-func (p Program) explainOffset(flag string, err error) error {
+func explainOffset(flag string, err error) error {
 	if !errors.Is(err, events.ErrOffsetOutOfRange) {
 		return err
 	}
-	return p.Usage(fmt.Errorf("%s: %s", flag, strings.TrimPrefix(err.Error(), "events: ")), "a plain number is an offset: write a date as 2026-01-31, and an age as 30d")
+	return env.UsageError(fmt.Errorf("%s: %s", flag, strings.TrimPrefix(err.Error(), "events: ")), "a plain number is an offset: write a date as 2026-01-31, and an age as 30d")
 }
 
-// place resolves the value of a flag to an offset.
-func (p Program) place(ctx context.Context, c *events.Client, topic, flag, text string) (uint64, error) {
+// offsetOf resolves the value of a flag to an offset.
+func offsetOf(ctx context.Context, c *events.Client, topic, flag, text string) (uint64, error) {
 	place, err := parsePlace(text)
 	switch {
 	case err != nil:
-		return 0, p.Usage(fmt.Errorf("%s: %w", flag, err), "give first, last, an offset, a time such as 2026-01-31T12:00:00Z, or an age such as 2h")
+		return 0, env.UsageError(fmt.Errorf("%s: %w", flag, err), "give first, last, an offset, a time such as 2026-01-31T12:00:00Z, or an age such as 2h")
 	case place.last:
 		s, err := c.TopicStatus(ctx, topic)
 		return max(s.Last, 1), err

@@ -1,10 +1,10 @@
-package main
+// Package backup has the commands "backup" and "restore".
+package backup
 
 import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
@@ -17,15 +17,17 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 )
 
-func newBackup(g *globals) *cobra.Command {
-	return newGroup("backup", "Back up and restore a cluster",
+// Command returns the command "backup".
+func Command(e *env.Env) *cobra.Command {
+	return env.NewGroup("backup", "Back up and restore a cluster",
 		`backup saves the cluster's data to a file, and shows what a backup file contains.  "pyro-cluster restore" starts a new cluster from a backup.`,
-		newBackupSave(g), newBackupInspect(g), newRestore(g))
+		newSave(e), newInspect(e), RestoreCommand(e))
 }
 
-func newBackupSave(g *globals) *cobra.Command {
+func newSave(e *env.Env) *cobra.Command {
 	var noEvents bool
 	cmd := &cobra.Command{
 		Use:   "save FILE",
@@ -42,7 +44,7 @@ device, it streams the backup, so check the exit code to be sure that the backup
 		Example: `  pyro-cluster backup save pyro.backup --ns n1:9090,n2:9090,n3:9090
   pyro-cluster backup save - | gpg --encrypt -r ops >pyro.backup.gpg
   pyro-cluster backup save small.backup --no-events`,
-		Args: exactly("FILE"),
+		Args: env.Exactly("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			path, summary := args[0], cmd.OutOrStdout()
 			if isStandardOutput(path, summary) {
@@ -52,7 +54,7 @@ device, it streams the backup, so check the exit code to be sure that the backup
 			if noEvents {
 				fetch = fetchStates
 			}
-			info, err := g.saveBackup(cmd, path, fetch)
+			info, err := saveBackup(e, cmd, path, fetch)
 			if err != nil {
 				return err
 			}
@@ -62,7 +64,7 @@ device, it streams the backup, so check the exit code to be sure that the backup
 				Lost []cluster.LostEvents `json:"lost"`
 			}{args[0], info.Size, info.Lost}
 			reportLost(cmd, info)
-			return g.print(summary, value, func(w io.Writer) { fmt.Fprintf(w, "saved %s, %s\n", args[0], display.Count(int(info.Size), "byte")) })
+			return e.Print(summary, value, func(w io.Writer) { fmt.Fprintf(w, "saved %s, %s\n", args[0], display.Count(int(info.Size), "byte")) })
 		},
 	}
 	cmd.Flags().BoolVar(&noEvents, "no-events", false, "omit the events of durable topics: the topics are empty after a restore, but replicated objects keep their state")
@@ -78,13 +80,13 @@ func reportLost(cmd *cobra.Command, info backups.Info) {
 
 // saveBackup saves a backup to path, where "-" is standard output.  If a node fails midway, it
 // starts again at another node, which works only for a regular file.
-func (g *globals) saveBackup(cmd *cobra.Command, path string, fetch fetchBackup) (info backups.Info, err error) {
-	_, cancel, err := g.context(cmd) // only validates --timeout; each part of the backup has its own deadline
+func saveBackup(e *env.Env, cmd *cobra.Command, path string, fetch fetchBackup) (info backups.Info, err error) {
+	_, cancel, err := e.Context(cmd) // only validates --timeout; each part of the backup has its own deadline
 	if err != nil {
 		return info, err
 	}
 	cancel()
-	c, err := g.client()
+	c, err := e.Client()
 	if err != nil {
 		return info, err
 	}
@@ -96,29 +98,21 @@ func (g *globals) saveBackup(cmd *cobra.Command, path string, fetch fetchBackup)
 			_, isRegularFile := w.(io.Seeker)
 			_, hasTriedAllNodes := errors.AsType[*failover.CallError](err)
 			mayStartAgain = isRegularFile && !hasTriedAllNodes
-			return namingError(err, g.nodes)
+			return env.NamingError(err, e.Nodes)
 		}
 		if path == "-" {
 			info, err = streamBackup(cmd.OutOrStdout(), write)
 		} else {
 			info, err = backups.Save(path, write)
 		}
-		if code, _ := classify(err); !mayStartAgain || code != exitUnreachable || cmd.Context().Err() != nil {
+		if code, _ := env.Classify(err); !mayStartAgain || code != env.ExitUnreachable || cmd.Context().Err() != nil {
 			break
 		}
 	}
-	return info, fileError(err)
+	return info, env.FileError(err)
 }
 
 const backupTries = 3
-
-// fileError adds a hint to the error of a file that cannot be read or written.
-func fileError(err error) error {
-	if path, ok := errors.AsType[*fs.PathError](err); ok && !isFailure(err) {
-		return &failure{exitFailed, path, "check the file's name, and what you may do there"}
-	}
-	return err
-}
 
 // backupRow is a backup as it is printed.
 type backupRow struct {
@@ -161,8 +155,8 @@ func topicsOf(v *fsm.View) []backupTopic {
 	return topics
 }
 
-func newBackupInspect(g *globals) *cobra.Command {
-	return without(&cobra.Command{
+func newInspect(e *env.Env) *cobra.Command {
+	return env.Without(&cobra.Command{
 		Use:   "inspect FILE",
 		Short: "Verify a backup and show its contents",
 		Long: `inspect checks whether a backup can be restored, by reading all of it as "pyro-cluster restore" does.  The exit code is 6 if the backup is
@@ -170,7 +164,7 @@ damaged.  If FILE is "-", the command reads standard input.  If FILE is a direct
 
 REVISION is the number of changes since the cluster was created.  The second table lists the durable topics, with their first and last offsets.`,
 		Example: "  pyro-cluster backup inspect pyro.backup\n  pyro-cluster backup inspect pyro.backup -o json",
-		Args:    exactly("FILE"),
+		Args:    env.Exactly("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			b, err := readBackup(cmd, args[0])
 			if err != nil {
@@ -192,16 +186,16 @@ REVISION is the number of changes since the cluster was created.  The second tab
 				r.Subscribers++
 			}
 			reportLost(cmd, b.Info)
-			return g.print(cmd.OutOrStdout(), r, func(w io.Writer) {
-				row(w, "CLUSTER", "SAVED", "REVISION", "NAMES", "GROUPS", "MEMBERS", "SUBSCRIBERS", "NODES", "SIZE")
-				row(w, r.Cluster, r.Saved.Format(time.RFC3339), r.Revision, r.Names, r.Groups, r.Members, r.Subscribers, r.Nodes, r.Size)
+			return e.Print(cmd.OutOrStdout(), r, func(w io.Writer) {
+				env.Row(w, "CLUSTER", "SAVED", "REVISION", "NAMES", "GROUPS", "MEMBERS", "SUBSCRIBERS", "NODES", "SIZE")
+				env.Row(w, r.Cluster, r.Saved.Format(time.RFC3339), r.Revision, r.Names, r.Groups, r.Members, r.Subscribers, r.Nodes, r.Size)
 				if len(r.Topics) == 0 {
 					return
 				}
 				fmt.Fprintln(w)
-				row(w, "TOPIC", "EVENTS", "FIRST", "LAST", "BYTES", "SUBSCRIPTIONS")
+				env.Row(w, "TOPIC", "EVENTS", "FIRST", "LAST", "BYTES", "SUBSCRIPTIONS")
 				for _, t := range r.Topics {
-					row(w, t.Name, t.Events, t.First, t.Last, t.Bytes, t.Subscriptions)
+					env.Row(w, t.Name, t.Events, t.First, t.Last, t.Bytes, t.Subscriptions)
 				}
 				if b.OnlyStates {
 					fmt.Fprintln(w, "\nThe backup was saved without events, except for the states of replicated objects.")
@@ -219,13 +213,13 @@ REVISION is the number of changes since the cluster was created.  The second tab
 func readBackup(cmd *cobra.Command, path string) (b *backups.Backup, err error) {
 	err = withBackupFile(cmd, path, func(file string) error {
 		b, err = backups.Read(file)
-		return fileError(err)
+		return env.FileError(err)
 	})
 	return b, err
 }
 
-// readOrTakeBackup reads a backup, or makes one of the running cluster, without events, if path is empty.
-func (g *globals) readOrTakeBackup(cmd *cobra.Command, path string) (*backups.Backup, error) {
+// ReadOrTake reads a backup, or makes one of the running cluster, without events, if path is empty.
+func ReadOrTake(e *env.Env, cmd *cobra.Command, path string) (*backups.Backup, error) {
 	if path == "" {
 		dir, err := os.MkdirTemp("", "pyro-export-")
 		if err != nil {
@@ -233,14 +227,15 @@ func (g *globals) readOrTakeBackup(cmd *cobra.Command, path string) (*backups.Ba
 		}
 		defer os.RemoveAll(dir)
 		path = filepath.Join(dir, "backup")
-		if _, err := g.saveBackup(cmd, path, fetchNames); err != nil {
+		if _, err := saveBackup(e, cmd, path, fetchNames); err != nil {
 			return nil, err
 		}
 	}
 	return readBackup(cmd, path)
 }
 
-func newRestore(g *globals) *cobra.Command {
+// RestoreCommand returns the command "restore", which is also below "backup".
+func RestoreCommand(e *env.Env) *cobra.Command {
 	var dir string
 	cmd := &cobra.Command{
 		Use:   "restore FILE --data-dir DIR",
@@ -255,16 +250,16 @@ cannot join the new one.
 "pyro-cluster restore" and "pyro-cluster backup restore" are the same command.`,
 		Example: `  pyro-cluster restore pyro.backup --data-dir /var/lib/pyro-cluster
   pyro-cluster server --data-dir /var/lib/pyro-cluster --host n1.example.org`,
-		Args: exactly("FILE"),
+		Args: env.Exactly("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if dir == "" {
-				return usageError(errors.New("no --data-dir"), "name the directory of the new node")
+				return env.UsageError(errors.New("no --data-dir"), "name the directory of the new node")
 			}
 			var b *backups.Backup
 			var id cluster.Identity
 			if err := withBackupFile(cmd, args[0], func(file string) (err error) {
 				b, id, err = backups.Restore(file, dir)
-				return fileError(err)
+				return env.FileError(err)
 			}); err != nil {
 				return err
 			}
@@ -277,11 +272,11 @@ cannot join the new one.
 				Topics       int      `json:"topics"`
 				WithoutState []string `json:"without_state"`
 			}{dir, id.Cluster, id.Node, b.View.Count(), len(topicsOf(b.View)), reportMissingStates(cmd, b.View)}
-			return g.print(cmd.OutOrStdout(), value, func(w io.Writer) {
+			return e.Print(cmd.OutOrStdout(), value, func(w io.Writer) {
 				fmt.Fprintf(w, "restored %s and %s to %s: node %s of the new cluster %s\n", display.Count(value.Names, "name"), display.Count(value.Topics, "durable topic"), dir, id.Node, id.Cluster)
 			})
 		},
 	}
 	cmd.Flags().StringVar(&dir, "data-dir", "", "data `directory` of the new node (required)")
-	return without(cmd, "ns", "timeout")
+	return env.Without(cmd, "ns", "timeout")
 }

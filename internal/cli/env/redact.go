@@ -1,14 +1,14 @@
-package main
+package env
 
 import "strings"
 
 // redacted stands in for credentials, as in [net/url.URL.Redacted].
 const redacted = "xxxxx"
 
-// redactURL hides the parts of a URL that may be credentials: the password, a user name without a
+// RedactURL hides the parts of a URL that may be credentials: the password, a user name without a
 // password (an API token), and the query.  It works on the text, because a URL that does not parse
 // has a password, too.
-func redactURL(text string) string {
+func RedactURL(text string) string {
 	scheme, rest := "", text
 	if i := strings.Index(text, "://"); i >= 0 {
 		scheme, rest = text[:i+len("://")], text[i+len("://"):]
@@ -34,7 +34,7 @@ func (f urlFlag) String() string {
 	if f.value == nil { // the zero value, which pflag makes to find the default
 		return ""
 	}
-	return redactURL(*f.value)
+	return RedactURL(*f.value)
 }
 
 func (f urlFlag) Set(s string) error {

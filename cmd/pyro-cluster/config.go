@@ -1,51 +1,25 @@
-// Package settings has the commands "config show" and "config check".  They look at the settings of
-// another command without running it.
-//
-// This package is a part of the command pyro-cluster, and not a library.
-package settings
+package main
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 
 	"github.com/spf13/cobra"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 )
 
-// Mode selects whether a command line is run, shown or checked.
-type Mode int
-
-const (
-	Run         Mode = iota
-	Show             // print the settings
-	ShowOrigins      // print the settings, and where each comes from
-	Check            // check them as the command does when it starts
-)
-
-// Program holds the dependencies that the main program supplies.
-type Program struct {
-	// Do handles a command line in a certain mode.  It writes where cmd does.
-	Do func(cmd *cobra.Command, mode Mode, line []string) error
-	// HasCommand reports whether a command line names a command.  A name that no command has is an
-	// error.
-	HasCommand func(line []string) (bool, error)
-	// Usage returns a usage error with a hint.
-	Usage func(err error, hint string) error
-}
-
-// New returns the command "config".
-func New(p Program) *cobra.Command {
-	cmd := &cobra.Command{
-		Use:   "config",
-		Short: "Show and check the settings of a node or a command",
-		Long: `config shows the settings of a node or of another command, and checks a configuration file before you start a node with it.
+func newConfig(e *env.Env) *cobra.Command {
+	return env.Offline(env.NewGroup("config", "Show and check the settings of a node or a command",
+		`config shows the settings of a node or of another command, and checks a configuration file before you start a node with it.
 
 Settings come from the command line, from environment variables, and from files: see "pyro-cluster config show --help".`,
-	}
-	cmd.AddCommand(p.show(), p.check())
-	return cmd
+		env.Offline(newConfigShow(e)), env.Offline(newConfigCheck(e))))
 }
 
-func (p Program) show() *cobra.Command {
+func newConfigShow(e *env.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "show [--origin] [COMMAND] [FLAGS]",
 		Short: "Print each setting of a command, and where it comes from",
@@ -64,11 +38,11 @@ Put "config show --origin" in front of any command line to see which settings it
 		DisableFlagsInUseLine: true,
 		Args:                  cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			line, mode := slices.Clone(args), Show
+			line, mode := slices.Clone(args), env.ModeShow
 			if i := slices.Index(line, "--origin"); i >= 0 {
-				line, mode = slices.Delete(line, i, i+1), ShowOrigins
+				line, mode = slices.Delete(line, i, i+1), env.ModeShowOrigins
 			}
-			named, err := p.HasCommand(line)
+			named, err := namesCommand(e, line)
 			switch {
 			case err != nil:
 				return err
@@ -78,12 +52,12 @@ Put "config show --origin" in front of any command line to see which settings it
 			default:
 				line = slices.Insert(line, 0, "server")
 			}
-			return p.Do(cmd, mode, line)
+			return runInMode(e, cmd, mode, line)
 		},
 	}
 }
 
-func (p Program) check() *cobra.Command {
+func newConfigCheck(e *env.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "check [FILE]",
 		Short: "Check the configuration file of a node",
@@ -95,7 +69,7 @@ Without a FILE, it checks the settings of this machine's node.  Run it as the se
   pyro-cluster config check new.yaml`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 1 {
-				return p.Usage(fmt.Errorf("got %d arguments, want one FILE or none", len(args)), "check one file at a time")
+				return env.UsageError(fmt.Errorf("got %d arguments, want one FILE or none", len(args)), "check one file at a time")
 			}
 			return nil
 		},
@@ -104,7 +78,38 @@ Without a FILE, it checks the settings of this machine's node.  Run it as the se
 			if len(args) > 0 {
 				line = append(line, "--config", args[0])
 			}
-			return p.Do(cmd, Check, line)
+			return runInMode(e, cmd, env.ModeCheck, line)
 		},
 	}
+}
+
+// runInMode shows or checks the settings of a command line.  It builds a second command tree, so that
+// the flags of cmd do not leak into them.
+func runInMode(e *env.Env, cmd *cobra.Command, mode env.Mode, line []string) error {
+	if _, err := os.Stat(e.Machine.NodeFile); err != nil && mode == env.ModeCheck && len(line) == 1 && e.Machine.Variables["PCLUSTER_CONFIG"]+e.Machine.Variables["PCLUSTER_DATA_DIR"] == "" {
+		return env.UsageError(err, "name the file to check")
+	}
+	root := newRoot(&env.Env{Machine: e.Machine, Version: e.Version, Output: e.Output, Mode: mode})
+	root.SetArgs(line)
+	root.SetOut(cmd.OutOrStdout())
+	root.SetErr(cmd.ErrOrStderr())
+	return root.ExecuteContext(cmd.Context())
+}
+
+// namesCommand reports whether a command line names a command.  A name that no command has is an error.
+func namesCommand(e *env.Env, line []string) (bool, error) {
+	root := newRoot(newEnv(e.Machine))
+	found, rest, err := root.Find(line)
+	if err != nil || found != root {
+		return found != root, err
+	}
+	root.FParseErrWhitelist.UnknownFlags = true // the flags belong to "server"
+	if err := root.ParseFlags(rest); err != nil {
+		return false, env.UsageError(err, `see "pyro-cluster config show --help"`)
+	}
+	names := root.Flags().Args()
+	if len(names) > 0 && slices.Contains([]string{".yaml", ".yml"}, filepath.Ext(names[0])) {
+		return false, env.UsageError(fmt.Errorf("unknown command %q", names[0]), `for the settings in a file, give "server --config FILE"`)
+	}
+	return false, env.SubcommandArgs(root, names)
 }

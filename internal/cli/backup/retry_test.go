@@ -1,4 +1,4 @@
-package main
+package backup
 
 import (
 	"context"
@@ -11,12 +11,14 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/naming"
+	"github.com/pyro-cluster/pyro-cluster/server/servertest"
 )
 
 func TestBackupStartsAgain(t *testing.T) {
 	t.Parallel()
-	_, ns := startNode(t, t.TempDir())
+	ns := servertest.Start(t, 1).Addrs()[0]
 	file := filepath.Join(t.TempDir(), "backup")
 	silence := &core.TransportError{Endpoint: ns, Op: "read reply", Err: core.ErrSilent}
 
@@ -44,9 +46,9 @@ func TestBackupStartsAgain(t *testing.T) {
 			cmd := new(cobra.Command)
 			cmd.SetContext(t.Context())
 			cmd.SetOut(io.Discard)
-			g := &globals{nodes: []string{ns}, timeout: time.Minute}
+			e := &env.Env{Nodes: []string{ns}, Timeout: time.Minute}
 
-			_, err := g.saveBackup(cmd, tt.path, failOnce)
+			_, err := saveBackup(e, cmd, tt.path, failOnce)
 
 			if isSaved := err == nil; isSaved != tt.wantSaved {
 				t.Errorf("got the error %v, want a backup: %t", err, tt.wantSaved)

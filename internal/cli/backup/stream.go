@@ -1,4 +1,4 @@
-package main
+package backup
 
 import (
 	"errors"
@@ -13,6 +13,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/backups"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/backupname"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/escape"
 )
 
@@ -34,7 +35,7 @@ func isStandardOutput(path string, stdout io.Writer) bool {
 func streamBackup(stdout io.Writer, write func(io.Writer) error) (backups.Info, error) {
 	f, isFile := escape.Raw(stdout).(*os.File)
 	if isFile && term.IsTerminal(int(f.Fd())) {
-		return backups.Info{}, usageError(errors.New("standard output is a terminal"), "redirect it to a file or a pipe")
+		return backups.Info{}, env.UsageError(errors.New("standard output is a terminal"), "redirect it to a file or a pipe")
 	}
 	info, err := backups.Stream(stdout, write)
 	if err != nil || !isFile {
@@ -70,14 +71,14 @@ func withBackupFile(cmd *cobra.Command, path string, use func(file string) error
 			warnOfFutureBackups(cmd.ErrOrStderr(), path)
 			newest, err := backups.Newest(path)
 			if err != nil {
-				return fileError(err)
+				return env.FileError(err)
 			}
 			fmt.Fprintln(cmd.ErrOrStderr(), "the newest backup is", newest)
 			return use(newest)
 		}
 		f, err := os.Open(path)
 		if err != nil {
-			return fileError(err)
+			return env.FileError(err)
 		}
 		defer f.Close()
 		source, name = f, path
@@ -89,7 +90,7 @@ func withBackupFile(cmd *cobra.Command, path string, use func(file string) error
 		err = errors.Join(err, spool.Close())
 	}
 	if err != nil {
-		return &failure{exitFailed, err, "a backup from a pipe needs room in $TMPDIR"}
+		return env.Fail(env.ExitFailed, err, "a backup from a pipe needs room in $TMPDIR")
 	}
 	if err := use(spool.Name()); err != nil {
 		return renamedError{err, spool.Name(), name}
