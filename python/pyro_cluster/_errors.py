@@ -178,7 +178,7 @@ class Closed(NotExecuted):
 
 @shown_as(NotExecuted)
 class NoRoom(NotExecuted, ValueError):
-    """The nodes have no room for an event now. Release 0.5 raised a plain ValueError, which programs may catch."""
+    """The nodes have no room for an event now. Programs may catch it as a ValueError."""
 
 
 @public_name

@@ -98,7 +98,7 @@ def connect(
             node must answer.
         zone: The zone in which this program runs. Its calls go to the members of a group that have the same `zone`, and
             to the others only if none of those can take them. By default all members are alike.
-        multiplex: Whether concurrent calls share one connection to each Python server, from release 0.10 on. The default
+        multiplex: Whether concurrent calls share one connection to each Python server. The default
             limit is then 1,024 calls in flight for each such server. Other servers and replicated objects keep a
             connection for each call, as all do by default.
 
@@ -509,7 +509,6 @@ class Cluster:
             PermissionError: The ACL does not let this client publish to the topic.
             NotExecuted: The event was not published, because the nodes are unreachable, are overloaded, or have no
                 room for it. With full disks or too many waiting jobs, the error is also a `ValueError`.
-            RuntimeError: There is a `delay`, and the cluster has nodes of releases before 0.6 or holds their format.
             OutcomeUnknown: The event may have been published. With an `id`, it is safe to publish it again.
 
         Example:

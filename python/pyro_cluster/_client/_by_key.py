@@ -1,7 +1,7 @@
 """Chooses a member by a key, with weighted rendezvous hashing.
 
 Each member draws an exponentially distributed number for the key, and the smallest wins. The functions must agree with
-those of Go (failover/key.go) and of earlier releases, so what they return must never change.
+those of Go (failover/key.go) and of the last release, so what they return must never change.
 """
 
 from __future__ import annotations

@@ -436,7 +436,6 @@ class Cluster:
             PermissionError: The ACL does not let this client publish to the topic.
             NotExecuted: The event was not published, because the nodes are unreachable, are overloaded, or have no
                 room for it. With full disks or too many waiting jobs, the error is also a `ValueError`.
-            RuntimeError: There is a `delay`, and the cluster has nodes of releases before 0.6 or holds their format.
             OutcomeUnknown: The event may have been published. With an `id`, it is safe to publish it again.
 
         Example:

@@ -101,7 +101,7 @@ def _learned_timeout(group: Group, call: Call, member: Member) -> float:
 
 
 async def _open(group: Group, call: Call, member: Member) -> Connection:
-    # A member that has not multiplexed is asked again, since a later release may have taken its address.
+    # A member that has not multiplexed is asked again, since another kind of server may have taken its address.
     return await dial(group, call, member, multiplex=member.multiplexes is False and not call.needs_plain)
 
 
@@ -114,9 +114,6 @@ async def dial(group: Group, call: Call, member: Member, multiplex: bool) -> Con
     connection = await (member.connect_multiplexed(deadline) if multiplex else member.connect(deadline))
     if connection.is_lane:
         group.note_multiplexing()
-    kind_of_server_matters = call.session is not None or bool(call.method.declared)
-    if connection.metadata.may_be_release_03 and kind_of_server_matters and not group.policy.calls_nodes:
-        await connection.identify_server(connect_deadline(group, call, member))
     return connection
 
 

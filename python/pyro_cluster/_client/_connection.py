@@ -65,7 +65,6 @@ class Metadata:
         self.has_shared_state = self.is_replicated or _contract.Contract.NUMBERED in self.contracts.values()
         """Whether it is a replicated object, in Python or in Go."""
         self.is_forwarded = self.is_replicated or _annotations.FORWARDED in annotations
-        self.may_be_release_03 = _annotations.CONTRACTS in annotations and not self.sessionless and not self.max_request
         self.derived: dict[Any, Any] = {}
         """A cache of values derived from this metadata, such as the route of each method."""
 
@@ -146,19 +145,6 @@ class Connection:
         code = bytes(reply.annotations.get(_annotations.ERROR_CODE, b""))
         setattr(refused, _codes.ATTRIBUTE, code.decode(errors="replace"))
         raise refused
-
-    async def identify_server(self, deadline: float) -> None:
-        """Tell a ``pc.serve`` of release 0.3, which has no session instances, from a stock server with contracts.
-
-        Their handshakes look alike. But only the stock server repeats its annotations in other replies.
-        """
-        try:
-            await self.send_ping(deadline)
-            pong = await self.receive(deadline, protocol.MSG_PING)
-        except BaseException:
-            self.close()
-            raise
-        self.metadata.sessionless = _annotations.CONTRACTS not in pong.annotations
 
     async def send_ping(self, deadline: float) -> None:
         await self.stream.send(self._encode(protocol.MSG_PING, b"ping"), deadline)

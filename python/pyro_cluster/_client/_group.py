@@ -29,7 +29,7 @@ CALLS_PER_MULTIPLEXING_SERVER = 1024
 _LEAST_SLOTS = 16
 
 _LONG_WAIT = 2.0  # seconds in the queue after which the default limit is worth a warning
-_MULTIPLEX_ADVICE = ", or connect with multiplex=True if they have release 0.10 or later"
+_MULTIPLEX_ADVICE = ", or connect with multiplex=True"
 
 
 class Group:

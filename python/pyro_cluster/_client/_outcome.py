@@ -94,4 +94,4 @@ class Pushback(Exception):
         self.step = int.from_bytes(annotation[4:8], "big") / 1000
         """Seconds that each queued call of the same method adds to ``wait``, or 0 if the member does not know."""
         self.runs_same_method = annotation[8:9] == b"\x01"
-        """Whether only calls of the same method keep the member busy. Releases up to 0.8 never say so."""
+        """Whether only calls of the same method keep the member busy."""

@@ -35,9 +35,9 @@ END_TO_END = (TRACE_PARENT, TRACE_STATE)  # This project's other annotations are
 # Between a node and its clients or replicas.
 LEADER = "PCLD"  # the address of the leader, in a follower's reply to a write
 IS_LEADER = "PCIL"  # the leader itself has answered for a replicated object, without a hop through a follower
-CUT_OFF = "PCCO"  # asks a node that is cut off to refuse a call of the event service; nodes before 0.8 ignore it
-OUTCOMES = "PCFL"  # the calls of a group that have failed since the last report; nodes before 0.6 ignore it
-MEMBER_LIST = "PCML"  # asks for a delta to the list with this token; nodes before 0.7 ignore it
+CUT_OFF = "PCCO"  # asks a node that is cut off to refuse a call of the event service
+OUTCOMES = "PCFL"  # the calls of a group that have failed since the last report
+MEMBER_LIST = "PCML"  # asks for a delta to the list with this token
 HEALTH_CHECK = "PCHC"  # in a PING, the objects that the server should have; in the answer, it confirms them
 CALLER = "PCWH"  # who has called a replicated object
 DELTA = "PCTB"  # the leader asks a replica for a delta: its id, and the mark of the latest commit

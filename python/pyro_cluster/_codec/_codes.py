@@ -8,7 +8,7 @@ from Pyro5.errors import PyroError
 
 ATTRIBUTE = "_pyroErrorCode"
 UNAVAILABLE = "_pyroUnavailable"
-"""Marks the refusal that follows Unavailable. Its code is "overloaded", so that older clients ask each member once."""
+"""Marks the refusal that follows Unavailable. Its code is "overloaded", which is what release 0.10 sends and expects."""
 _MAY_RETURN = "_pyroMayReturn"
 
 
@@ -26,7 +26,7 @@ class Code(str, enum.Enum):
     TLS_REQUIRED = "tls_required"
 
 
-# Stock Pyro and earlier releases send no code. Their messages begin like this.
+# Stock Pyro sends no code. Its messages begin like this.
 _PREFIXES = {
     "unknown name: ": Code.UNKNOWN_NAME,
     "the lease has ended: ": Code.LEASE_EXPIRED,

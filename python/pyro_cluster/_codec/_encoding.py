@@ -25,12 +25,12 @@ from ._subclasses import writer_for
 from ._values import JSON, MARSHAL, MSGPACK, SERPENT, UNREADABLE_RESULT, Serializer
 
 _CALL, _RESULT = b"\x94", b"\x91"  # msgpack's arrays of four and of one
-# These marks are serpent comments. If they were annotations, a stock proxy in a member of an earlier release would
+# These marks are serpent comments. If they were annotations, a stock proxy in a member that runs stock Pyro would
 # forward them with its own calls.
 _WANTS_PACKED, _IN_ANNOTATION = b"\n#pack?", b"\n#pack!"
 _PLACEHOLDER = "the arguments are in the annotation PCPK"
-# The size limit of a packed call through a node. serpent needs up to six times as many bytes, so the call's serpent
-# form also fits into the 400 KiB that nodes before 0.5 accept.
+# The size limit of a packed call through a node. The call may have to be repeated in serpent, for a member that runs
+# stock Pyro. That needs up to six times as many bytes, which a node must still accept.
 _MAX_RELAYED = 64 << 10
 _NONE: Mapping[str, bytes] = {}
 

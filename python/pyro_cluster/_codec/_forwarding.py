@@ -81,7 +81,7 @@ class ForwardingSignature(Signature):
                 type(obj),
                 self._name,
                 "%s takes *args or **kwargs, so the hints of the method that it overrides apply. It gets "
-                "converted values, where releases up to 0.7 gave it plain data. Name its parameters to silence this",
+                "converted values, not plain data. Name its parameters to silence this",
             )
         return super().serve(obj, args, kwargs, notes)
 
@@ -143,7 +143,7 @@ class ForwardingSignature(Signature):
     def _lenient_hints(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> list[Hint]:
         """Return the hints for stacked overrides that may supply or remove an argument, or drop a None.
 
-        Releases up to 0.8 checked no distant parameter, so such calls work on plain data, and must not be refused.
+        Such calls work on plain data. Release 0.10 serves them, so they must not be refused.
         """
         hints = self._parameters.hints(len(args), kwargs)
         if not self._lacks_only_distant(hints):  # The upper override supplies an argument.

@@ -107,7 +107,7 @@ class Signature:
             )
 
         # Another pairing than the first is tried only if the stand-in will see the true one, or if the first has a hint
-        # that only pydantic knows. Earlier releases assumed that the decorator supplies such a parameter.
+        # that only pydantic knows. Programs of release 0.10 may rely on the decorator to supply such a parameter.
         may_try_others = watched or any(hint.is_left_to_pydantic for hint in pairings[0].hints)
         likely = parameters.likely(pairings, args) if may_try_others else pairings[:1]
         errors = []

@@ -184,7 +184,6 @@ class Dispatcher:
         if details:
             # Go servers use the key "details". A gateway that finds a signature there no longer asks for masks.
             metadata["signatures"] = interface.description
-            metadata["details"] = None  # Releases up to 0.8 cannot decode an answer that lacks this key.
         return metadata
 
     def dispatch(self, connection: Connection, request: Any) -> bytes | Pieces:

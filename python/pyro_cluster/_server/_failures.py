@@ -63,10 +63,7 @@ def not_admitted(reason: Overloaded) -> Exception:
 
 
 def unavailable(reason: MemberUnavailable) -> Exception:
-    """Return the error of the refusal. Clients up to release 0.9 take it for an overload, and ask each member once.
-
-    After any class but TimeoutError, a Go client of 0.9 would move a call by key to the next member.
-    """
+    """Return the error of the refusal: an overload with an attribute, which is the form that release 0.10 expects."""
     error = TimeoutError(str(reason))
     setattr(error, _codes.ATTRIBUTE, _codes.Code.OVERLOADED.value)
     setattr(error, _codes.UNAVAILABLE, True)

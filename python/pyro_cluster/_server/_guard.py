@@ -81,10 +81,7 @@ class Guard:
         self._closed = self._outage = False
         self._lock = threading.Lock()
         self._verified: dict[str, dict[str, Any]] = {}  # verified tokens by resumption key, the oldest first
-        try:
-            self._policy = _Policy(run(client.read("call_rules", name, self._members, obj=_ADMIN)), self._members)
-        except AttributeError:
-            raise errors.NamingError("acl=True needs a later release on the nodes: upgrade them first") from None
+        self._policy = _Policy(run(client.read("call_rules", name, self._members, obj=_ADMIN)), self._members)
         REACTOR.call_later(_POLL_INTERVAL, self._poll)
 
     def close(self) -> None:
@@ -149,7 +146,7 @@ class Guard:
             return known
         try:
             answer = self._ask("authenticate", token, audience, timeout=_RESUME_TIMEOUT if known else _TIMEOUT)
-        except (errors.PyroError, OSError, AttributeError) as error:
+        except (errors.PyroError, OSError) as error:
             if known:
                 return known
             raise errors.DaemonError(f"the nodes cannot verify the token: {error}") from None

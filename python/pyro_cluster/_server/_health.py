@@ -85,7 +85,6 @@ class CheckedMember:
 
     def __init__(self, member: GroupMember, health: Health) -> None:
         self._member, self._health = member, health
-        self._warned = False
 
     def join(self, lease: str) -> None:
         self._member.join(lease)
@@ -111,10 +110,6 @@ class CheckedMember:
         report = member.client.read("report", member.name, member.uri, {"unready": problem}, timeout=_REPORT_TIMEOUT)
         try:
             return member.standing_of(run(report))
-        except AttributeError:
-            if not self._warned:
-                self._warned = True
-                log.warning("%s: upgrade the nodes: until then, an unhealthy member still gets calls", member.name)
         except Pyro5.errors.PyroError as error:
             log.debug("%s: cannot report the health: %s", member.name, error)
         return None

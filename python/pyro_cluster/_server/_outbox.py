@@ -73,8 +73,7 @@ class CallEvents:
             )
         if self._offer is None:
             raise RuntimeError(
-                f"the leader cannot commit events with the calls of {outbox.name}: "
-                "that needs primary mode, and release 0.5 without --hold-format on all nodes"
+                f"the leader cannot commit events with the calls of {outbox.name}: that needs primary mode"
             )
         codec, message = encode_event(topic, data, id, key, hint)
         # The batch is marshalled, which refuses subclasses of str. str() would give the name of an enum's member.

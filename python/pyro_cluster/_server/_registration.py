@@ -19,7 +19,6 @@ from .._client._core import Client
 from .._codec._codes import Code, code_of
 from .._io._runtime import run
 from .._services._lease import Lease
-from .._services._publish import DELAYS_NEED_UPGRADE
 from .._settings._config import boolean_variable
 from ._reactor import REACTOR
 
@@ -90,7 +89,7 @@ class GroupMember:
     def check(self) -> Standing:
         try:
             member = run(self.client.read("report", self.name, self.uri, {}, timeout=_CHECK_TIMEOUT))
-        except (AttributeError, PermissionError):  # The nodes are older than 0.4, or the right to register is gone.
+        except PermissionError:  # The right to register is gone.
             return self._check_in_whole_group()
         return self.standing_of(member)
 
@@ -161,10 +160,7 @@ class ReplicaMember:
     new_token: Callable[[], str]
 
     def join(self, lease: str) -> None:
-        try:
-            run(self.client.read("join", self.name, self.uri, lease, self.new_token(), obj=_REPLICATOR, attempt=10))
-        except AttributeError:
-            raise AttributeError("replicated=True needs a later release on the nodes: upgrade them first") from None
+        run(self.client.read("join", self.name, self.uri, lease, self.new_token(), obj=_REPLICATOR, attempt=10))
 
     def check(self) -> Standing:
         status = json.loads(
@@ -180,15 +176,8 @@ class ReplicaMember:
 
     def may_publish(self, token: str, topic: str, delay: float) -> int:
         """Raise unless calls may publish to the topic. Return how many bytes of events the nodes still take."""
-        delays = [delay] if delay else []  # nodes of release 0.5 take no such argument
         try:
-            room: int = run(self.client.read("may_publish", self.name, token, topic, *delays, obj=_REPLICATOR))
-        except TypeError:
-            if not delay:
-                raise
-            raise RuntimeError(DELAYS_NEED_UPGRADE) from None
-        except AttributeError:
-            raise RuntimeError("publishing with a call needs release 0.5 on all nodes: upgrade them first") from None
+            room: int = run(self.client.read("may_publish", self.name, token, topic, delay, obj=_REPLICATOR))
         except Pyro5.errors.PyroError as error:
             # NotExecuted and OutcomeUnknown would seem to be about the call that the method serves.
             raise RuntimeError(

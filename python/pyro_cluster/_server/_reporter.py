@@ -14,7 +14,6 @@ from ._reactor import REACTOR
 log = logging.getLogger("pyro_cluster.serve")
 
 _INTERVAL = 2.0
-_OLD_NODES_INTERVAL = 15.0
 
 
 class Reporter:
@@ -30,7 +29,7 @@ class Reporter:
         REACTOR.cancel(self._report)
 
     def _report(self) -> None:
-        dispatcher, pause = self._dispatcher, _INTERVAL
+        dispatcher = self._dispatcher
         totals = dispatcher.totals.report()  # first, so that a call that ends meanwhile is not counted twice
         running = dispatcher.running_calls()
         failed, text = dispatcher.latest_error
@@ -46,10 +45,12 @@ class Reporter:
             "error_age": now - failed if text else 0.0,
         }
         try:
-            run(self._client.read("report_stats", dispatcher.name, self._uri, stats, obj="Pyro.Cluster", timeout=pause))
-        except AttributeError:
-            pause = _OLD_NODES_INTERVAL
+            run(
+                self._client.read(
+                    "report_stats", dispatcher.name, self._uri, stats, obj="Pyro.Cluster", timeout=_INTERVAL
+                )
+            )
         except Exception as error:  # noqa: BLE001 - the next report makes up for this one
             log.debug("%s: cannot report the statistics: %s", dispatcher.name, error)
         if not self._closed:
-            REACTOR.call_later(pause, self._report)
+            REACTOR.call_later(_INTERVAL, self._report)

@@ -79,7 +79,7 @@ def part_of(request: CallInfo, suffix: str) -> CallInfo:
 
 
 def _client_of_leader(annotations: dict[str, bytes]) -> Identity:
-    """Return the client on whose behalf the leader calls a replica. Leaders of earlier releases name no client."""
+    """Return the client on whose behalf the leader calls a replica."""
     who = bytes(annotations.pop(_annotations.CALLER, b""))
     return Identity(who[1:].decode(errors="replace") or None, who[:1] == b"L", token=True, certificate=True)
 

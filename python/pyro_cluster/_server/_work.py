@@ -65,8 +65,7 @@ def work(
         PermissionError: The ACL does not let this worker subscribe.
         NotExecuted: The nodes refused the credentials at the start.
         OSError: A certificate, a key or the file of the secret cannot be read.
-        RuntimeError: `multiprocessing` is importing a program that lacks the `__main__` guard, or the cluster has nodes
-            of releases before 0.5.
+        RuntimeError: `multiprocessing` is importing a program that lacks the `__main__` guard.
 
     Example:
         ```python

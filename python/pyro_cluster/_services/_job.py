@@ -57,9 +57,9 @@ class Job:
     """One attempt at an event. Times are values of ``time.monotonic()``."""
 
     offset: int
-    attempt: int  # 0 if the cluster cannot extend and retry
+    attempt: int  # from 1
     extended: float  # when the leader last restarted ack_wait
-    group: str = ""  # the token of the cluster and group that have delivered it; nodes before release 0.6 have none
+    group: str = ""  # the token of the cluster and group that have delivered it
     taken: float | None = None  # when the program got it, or last extended it; None while it is prefetched
     taker: object = None  # the thread or task that took the job
     until: float = 0.0  # when the hold on a taken job expires, and other workers may get it
@@ -97,16 +97,8 @@ class Job:
         age = 0.0 if self.taken is None else now - self.taken
         return self.offset, self.attempt, age, self.until - now if ack_wait is None else ack_wait
 
-    def check_supported(self) -> None:
-        if not self.attempt:
-            raise RuntimeError(
-                "attempt, extend(), retry() and a with block for an event need release 0.5 or later on all nodes: "
-                "upgrade them, and restart those that have --hold-format without it, or use ack() alone"
-            )
-
     def check_held(self) -> None:
         """Raise unless the job can still be extended or retried."""
-        self.check_supported()
         if self.end is None:
             return
         error = RuntimeError if self.end in (End.ACKNOWLEDGED, End.RETRIED, End.REJECTED) else TimeoutError

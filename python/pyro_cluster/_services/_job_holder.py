@@ -68,11 +68,9 @@ class JobHolder(Subscriber[V]):
         self._not_begun: set[int] = set()
         self._owed = Owed(self.name)
         self._in_outage = False  # extend() has found no leader, and none has answered since
-        self._token = ""  # The token identifies the cluster and the group. Nodes before release 0.6 have none.
+        self._token = ""  # The token identifies the cluster and the group.
         self._extending: dict[Event, Job] = {}  # the calls of extend() that wait for the leader
         self._refusal: Exception | None = None  # why the last claim has failed, unless that was an outage
-        self._takes_receipts = False  # False with nodes of earlier releases
-        self._sends_attempts = False  # False with nodes of earlier releases
         self._buffered_until = 0.0
         self._leader: str | None = None  # the location that the node advertises
         self._claimer = Periodic(client.runtime, self.name, _CLAIM_INTERVAL, self._claim)
@@ -228,7 +226,7 @@ class JobHolder(Subscriber[V]):
     async def _join(self) -> str | None:
         running = self._running()
         jobs = self._jobs.copy()
-        described = [job.hold(self._ack_wait if self._is_kept(job) else None) for job in running if job.attempt]
+        described = [job.hold(self._ack_wait if self._is_kept(job) else None) for job in running]
         options = {
             **self._options,
             "ack_wait": self._ack_wait + _ACK_WAIT_MARGIN,
@@ -251,13 +249,12 @@ class JobHolder(Subscriber[V]):
         if not answer.get("key"):
             return str(answer.get("leader") or "")
         self._key = answer["key"]
-        self._takes_receipts, self._sends_attempts = answer.get("receipts", False), answer.get("attempts", False)
-        self._token = answer.get("group", "")
+        if "group" not in answer:  # A new or restored cluster of release 0.10 has no token until its log format rises.
+            return ""
+        self._token = answer["group"]
         retained = offsets_in(answer["held"])
         for offset, job in jobs.items():
-            if offset in retained:
-                job.group = job.group or self._token
-            else:
+            if offset not in retained:
                 self._lose(job)
         self._owed.give_up(End.OTHER_GROUP.value, self._forget, except_of_group=self._token)
         self._received |= {job.offset for job in self._running()}
@@ -265,7 +262,7 @@ class JobHolder(Subscriber[V]):
         return None
 
     async def _confirm(self, offsets: set[int]) -> None:
-        if offsets and self._takes_receipts:
+        if offsets:
             await self._call("confirm_receipt", self._key, ranges(offsets))
 
     async def _withdraw_receipts(self) -> None:
@@ -292,7 +289,7 @@ class JobHolder(Subscriber[V]):
     async def _send_extensions(self) -> bool:
         """Extend the jobs in blocks that are due, and those that extend() waits for. Report whether the node leads."""
         asked = self._extending.copy()
-        jobs = {job for job in self._running() if job.attempt and job.is_pinned and self._is_due(job)}
+        jobs = {job for job in self._running() if job.is_pinned and self._is_due(job)}
         jobs.update(job for job in asked.values() if job.end is None)
         if not jobs:
             return True
@@ -325,8 +322,7 @@ class JobHolder(Subscriber[V]):
         # leader would release it.
         buffered, received = self._buffered(), self._received.copy()
         self._received -= received
-        receipts = [ranges(received)] if self._takes_receipts else []
-        args = (self._key, most, ranges(buffered - received), float(wait), *receipts)
+        args = (self._key, most, ranges(buffered - received), float(wait), ranges(received))
         answer = Reader(await self._call("next_events", *args, wait=timeout, give_up=self._is_deposed))
         is_gone = answer.fixed(1) != 0
         if is_gone:
@@ -357,28 +353,24 @@ class JobHolder(Subscriber[V]):
     async def _buffer(self, answer: Reader, asked: float) -> None:
         """Add the event of a reply to the buffer, if it has one."""
         lost = suspect = attempt = 0
-        if self._takes_receipts:
-            answer.take(1)
-            for _ in range(answer.uvarint()):
-                _offset, lost, suspect = answer.uvarint(), answer.uvarint(), answer.fixed(1)
-        if self._sends_attempts:
-            for _ in range(answer.uvarint()):
-                attempt = answer.uvarint()
+        answer.take(1)
+        for _ in range(answer.uvarint()):
+            _offset, lost, suspect = answer.uvarint(), answer.uvarint(), answer.fixed(1)
+        for _ in range(answer.uvarint()):
+            attempt = answer.uvarint()
         if not answer or self.closed:
             return
         record = read_record(answer)
         offset = record.offset
         job = Job(offset, attempt, extended=asked, group=self._token)
-        if attempt and self._has_expired(job):
+        if self._has_expired(job):
             await self._rescue_late(job)
         if suspect:  # the event may have crashed its last worker, so this attempt counts in advance
-            if attempt:  # Nodes of earlier releases cannot withdraw a receipt.
-                self._not_begun.add(offset)
+            self._not_begun.add(offset)
             await self._confirm({offset})
         if lost:
             log.warning("%s lost %d events to the topic's retention or a purge", self.name, lost)
-        costs_attempt = suspect or not self._takes_receipts
-        self._buffered_until = time.monotonic() + (self._ack_wait if costs_attempt else _KEEP_BUFFERED)
+        self._buffered_until = time.monotonic() + (self._ack_wait if suspect else _KEEP_BUFFERED)
         if (earlier := self._jobs.get(offset)) is not None:
             self._lose(earlier)
         self._jobs[offset] = job

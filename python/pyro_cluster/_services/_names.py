@@ -128,7 +128,7 @@ class Watch(Source[Change]):
             )
 
     def _check_cluster(self, cluster_id: str | None) -> None:
-        """Raise if an answer is from another cluster. Nodes of release 0.7 and earlier name none."""
+        """Raise if an answer is from another cluster."""
         self._cluster_id = self._cluster_id or cluster_id
         if cluster_id and cluster_id != self._cluster_id:
             error = NamingError("the history does not go back that far: the cluster was restored or set up anew")

@@ -22,13 +22,11 @@ class Outcome:
 
     @classmethod
     def acknowledged(cls, job: Job) -> Outcome:
-        token = [job.group] if job.group else []
-        return cls(job, End.ACKNOWLEDGED, "ack_events", (ranges([job.offset]), *token))
+        return cls(job, End.ACKNOWLEDGED, "ack_events", (ranges([job.offset]), job.group))
 
     @classmethod
     def retried(cls, job: Job, delay: float, error: BaseException | None) -> Outcome:
-        details = _details(job, error) if job.group else ()
-        return cls(job, End.RETRIED, "retry_events", (holds([job.hold()]), delay, *details))
+        return cls(job, End.RETRIED, "retry_events", (holds([job.hold()]), delay, *_details(job, error)))
 
     @classmethod
     def rejected(cls, job: Job, reason: str, error: BaseException | None) -> Outcome:

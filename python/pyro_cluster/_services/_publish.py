@@ -33,9 +33,6 @@ _MAX_IN_FLIGHT = 16
 _ATTEMPT_TIMEOUT = 6.0  # a node waits up to 5 s for a quorum, or for a subscriber with the policy "block"
 _ATTEMPT_SHARE = 0.6  # The share of the timeout that one attempt gets. In the rest, another node can confirm the event.
 _MAX_DELAY = 3650 * 86400.0
-_RECHECK_INTERVAL = 10.0  # seconds before nodes that lacked a method are asked again
-
-DELAYS_NEED_UPGRADE = "delay= needs release 0.6 or later on all nodes: upgrade them first"
 
 
 def check_delay(delay: float) -> float:
@@ -82,9 +79,6 @@ async def create_on_first_use(client: Client, topic: str, timeout: float | None 
     """Create a topic that a node has just reported as unknown, unless another program was faster."""
     try:
         is_new = await client.write("ensure_topic", topic, obj=EVENT_SERVICE, timeout=timeout, attempt=3)
-    except AttributeError:  # nodes before release 0.8
-        await create_topic(client, topic, None, None, None, timeout)
-        is_new = True
     except PermissionError as error:
         # The refusal alone would invite a wider rule than the program needs.
         error.args = (f"{error}: the topic {topic!r} does not exist: create it with 'pyro-cluster events create'",)
@@ -125,7 +119,6 @@ class Publisher:
 
     def __init__(self, client: Client) -> None:
         self._client = client
-        self._has_old_nodes_until = 0.0
 
     async def publish(self, topic: str, data: object, id: str, key: str, hint: object, delay: float | None) -> bool:
         """Publish an event, and report whether it was new."""
@@ -164,26 +157,12 @@ class Publisher:
 
     async def _store(self, topic: str, event: bytes, has_id: bool, delay: float, deadline: float) -> bool:
         """Add an event to a durable topic, and report whether it was new."""
-        if delay:
-            return await self._store_delayed(topic, event, delay, deadline)
-        if has_id and time.monotonic() >= self._has_old_nodes_until:
-            try:
-                _last, stored = await self._write("store_events", topic, event, b"", deadline=deadline)
-            except AttributeError:
-                if not self._has_old_nodes_until:
-                    log.warning("nodes before release 0.6 do not tell whether they knew an id, so publish returns True")
-                self._has_old_nodes_until = time.monotonic() + _RECHECK_INTERVAL
-            else:
-                return bool(stored)
-        await self._write("append_events", topic, event, deadline=deadline)
-        return True
-
-    async def _store_delayed(self, topic: str, event: bytes, delay: float, deadline: float) -> bool:
-        nanoseconds = uvarint(math.ceil(delay * 1e9))
+        if not has_id and not delay:
+            await self._write("append_events", topic, event, deadline=deadline)
+            return True
+        nanoseconds = uvarint(math.ceil(delay * 1e9)) if delay else b""
         try:
             _last, stored = await self._write("store_events", topic, event, nanoseconds, deadline=deadline)
-        except AttributeError:
-            raise RuntimeError(DELAYS_NEED_UPGRADE) from None
         except ValueError as error:
             if Refusal.FORMAT_NEEDED.explains(error):
                 raise RuntimeError(*error.args) from None

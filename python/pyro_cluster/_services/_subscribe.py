@@ -73,11 +73,9 @@ class BaseEvent(Generic[T]):
         """The number of this delivery to a consumer group, from 1. A change of leader does not restart the count.
 
         Raises:
-            RuntimeError: The event is not from a consumer group, or was delivered while the cluster had nodes of
-                releases before 0.5.
+            RuntimeError: The event is not from a consumer group.
         """
         _, job = self._delivery("have attempts")
-        job.check_supported()
         return job.attempt
 
     def _delivery(self, can: str) -> tuple[Durable[Any], Job]:
@@ -168,8 +166,7 @@ class Event(BaseEvent[T]):
             TimeoutError: It is too late, because the event has gone to another attempt, or its subscription gave it
                 back.
             NotExecuted: No leader answered within the connection's timeout, and the event is not in a block.
-            RuntimeError: The event was acknowledged or retried, is not from a consumer group, or was delivered while
-                the cluster had nodes of releases before 0.5.
+            RuntimeError: The event was acknowledged or retried, or is not from a consumer group.
         """
         run(self._extend())
 
@@ -189,8 +186,7 @@ class Event(BaseEvent[T]):
             TimeoutError: It is too late, because the event has gone to another attempt, or its subscription gave it
                 back.
             CommunicationError: No leader answered in time. The worker gives the event back when a leader is back.
-            RuntimeError: The event was acknowledged or retried, is not from a consumer group, or was delivered while
-                the cluster had nodes of releases before 0.5.
+            RuntimeError: The event was acknowledged or retried, or is not from a consumer group.
 
         Example:
             ```python
@@ -212,8 +208,7 @@ class Event(BaseEvent[T]):
                 back.
             CommunicationError: No leader answered in time. The worker rejects the event when a leader is back.
             ValueError: The dead-letter topic has refused the letter, because the disks are full.
-            RuntimeError: The event was acknowledged, retried or rejected, is not from a consumer group, or was
-                delivered while the cluster had nodes of releases before 0.6.
+            RuntimeError: The event was acknowledged, retried or rejected, or is not from a consumer group.
 
         Example:
             ```python
@@ -288,8 +283,7 @@ class AsyncEvent(BaseEvent[T]):
             TimeoutError: It is too late, because the event has gone to another attempt, or its subscription gave it
                 back.
             NotExecuted: No leader answered within the connection's timeout, and the event is not in a block.
-            RuntimeError: The event was acknowledged or retried, is not from a consumer group, or was delivered while
-                the cluster had nodes of releases before 0.5.
+            RuntimeError: The event was acknowledged or retried, or is not from a consumer group.
         """
         await self._extend()
 
@@ -309,8 +303,7 @@ class AsyncEvent(BaseEvent[T]):
             TimeoutError: It is too late, because the event has gone to another attempt, or its subscription gave it
                 back.
             CommunicationError: No leader answered in time. The worker gives the event back when a leader is back.
-            RuntimeError: The event was acknowledged or retried, is not from a consumer group, or was delivered while
-                the cluster had nodes of releases before 0.5.
+            RuntimeError: The event was acknowledged or retried, or is not from a consumer group.
         """
         await self._retry(delay)
 
@@ -326,8 +319,7 @@ class AsyncEvent(BaseEvent[T]):
                 back.
             CommunicationError: No leader answered in time. The worker rejects the event when a leader is back.
             ValueError: The dead-letter topic has refused the letter, because the disks are full.
-            RuntimeError: The event was acknowledged, retried or rejected, is not from a consumer group, or was
-                delivered while the cluster had nodes of releases before 0.6.
+            RuntimeError: The event was acknowledged, retried or rejected, or is not from a consumer group.
 
         Example:
             ```python

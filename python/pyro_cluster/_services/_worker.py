@@ -83,11 +83,6 @@ class Durable(JobHolder[V]):
     async def reject(self, job: Job, reason: str, error: BaseException | None) -> None:
         if not isinstance(reason, str):
             raise TypeError(f"reason must be a string, got {reason!r}")
-        if not job.group:
-            raise RuntimeError(
-                "reject() needs release 0.6 or later on all nodes: "
-                "upgrade them, and restart those that have --hold-format without it"
-            )
         job.check_held()
         await self._give_back(Outcome.rejected(job, reason, error))
 
@@ -189,17 +184,15 @@ class Durable(JobHolder[V]):
         if not self._owed and all(job.end is End.RELEASED for job in self._jobs.copy().values()):
             await super().close()
             self._jobs.clear()
-            if not self._token:
-                return  # nodes of earlier releases free the jobs when the connection ends
         # The connection may have to stay for other jobs. And a new leader, which has not seen it end, would keep the
         # jobs for their ack_wait.
         for job in released:
             self._forget(job)
-        numbered = [job.hold() for job in released if job.attempt and job.group == self._token]
+        numbered = [job.hold() for job in released if job.group == self._token]
         if numbered:
-            cause = ["its worker has closed the subscription", self._token] if self._token else []
+            cause = "its worker has closed the subscription"
             with contextlib.suppress(CommunicationError, ValueError, PermissionError):  # then ack_wait releases them
-                await self._write("retry_events", holds(numbered), 0.0, *cause, timeout=REPLY_TIMEOUT)
+                await self._write("retry_events", holds(numbered), 0.0, cause, self._token, timeout=REPLY_TIMEOUT)
 
     async def _settle(self, outcome: Outcome) -> None:
         """Keep a job while the cluster records its outcome, which may take an election."""
@@ -226,8 +219,7 @@ class Durable(JobHolder[V]):
         try:
             yield
         except CommunicationError as error:
-            # Without a token, a later call could hit another event at this offset of a restored cluster.
-            if job.group and job.end is not End.ACKNOWLEDGED:
+            if job.end is not End.ACKNOWLEDGED:
                 job.settled, job.owed, job.outage = True, outcome.end, error
                 self._owed.add(outcome)
                 self._jobs.setdefault(job.offset, job)  # so that a new leader keeps it from other workers

@@ -25,7 +25,6 @@ import pytest
 from pyro_cluster._server import _probes
 from pyro_cluster._server._address import choose_address
 from pyro_cluster._server._expose import Interface
-from pyro_cluster._server._registration import ReplicaMember
 from waiting import wait_until
 
 EXAMPLE = Path(__file__).parents[3] / "examples" / "python"
@@ -164,15 +163,6 @@ def test_an_asyncio_connection_needs_the_asyncio_server(shared_cluster):
 
     with pytest.raises(TypeError, match=r"use pc\.aio\.Server"):
         asyncio.run(serve())
-
-
-def test_nodes_without_replicated_servers_are_named():
-    class EarlierRelease:
-        async def read(self, method, *args, **options):
-            raise AttributeError(f"no attribute {method!r}")
-
-    with pytest.raises(AttributeError, match="upgrade them first"):
-        ReplicaMember(EarlierRelease(), "bank", "PYRO:bank@localhost:1", lambda: "token").join("lease")
 
 
 @pytest.mark.parametrize(("platform", "reuses"), [("linux", True), ("win32", False)])

@@ -66,7 +66,10 @@ class ModelField(Field):
 
     @functools.cached_property
     def _default_forms(self) -> list[Any]:
-        """The data that stands for the default. Releases up to 0.6 send a Windows path with its backslashes."""
+        """The data that stands for the default.
+
+        Stored data: events and logged calls of releases up to 0.6 have a Windows path with its backslashes.
+        """
         if self._default_data is MISSING or not self.shape.has_paths:
             return [self._default_data]
         return [self._default_data, dump_with_slashes(self.shape, self._stable_default, Writing(DUMPER))]

@@ -146,7 +146,7 @@ def _checked_if_possible(shape: Shape, marks: list[Any], number_classes: Sequenc
     try:
         return Checked(shape, marks, number_classes)
     except TypeError as error:
-        # Earlier releases accepted such hints, so refusing them would break programs.
+        # Release 0.10 accepts such hints, so refusing them would break programs.
         log.warning("the marks %r of a field are not checked: %s", marks, error)
         return shape
 
@@ -154,7 +154,7 @@ def _checked_if_possible(shape: Shape, marks: list[Any], number_classes: Sequenc
 def _without_needless_serializers(resolver: Resolver, bare: Any, marks: list[Any]) -> list[Any]:
     """Drop the serializers and early validators of a plain record's field, if its type needs no serializer.
 
-    Release 0.4 sends such a field by its type, and stored events have that form too.
+    Stored data: events and logged calls have such a field in the form of its type.
     """
     has_serializer = any(type(mark).__name__ in _SERIALIZERS for mark in marks)
     if not has_serializer or _needs_serializer(resolver.resolve(bare, within_pydantic=True)):

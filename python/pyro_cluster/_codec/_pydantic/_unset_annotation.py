@@ -21,7 +21,7 @@ from ._models import Model
 _NOTHING: Any = [[], {}]
 
 AS_DEFAULT = "="
-"""The prefix for a field that is set, but has its default. Earlier releases ignore such a name as unknown."""
+"""The prefix for a field that is set, but has its default."""
 
 
 def unset_fields(shape: Shape, value: Any) -> Any:

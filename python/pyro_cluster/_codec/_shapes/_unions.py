@@ -452,7 +452,7 @@ def check_alternatives(alternatives: Sequence[Shape]) -> None:
     """Raise TypeError if one alternative would always arrive as another. The union is then left to pydantic."""
     whole_types = [each for each in alternatives if not isinstance(each, Choice)]
     for first, second in itertools.combinations(whole_types, 2):
-        has_duration = is_duration(first) or is_duration(second)  # Release 0.4 accepted timedelta | float.
+        has_duration = is_duration(first) or is_duration(second)  # Release 0.10 accepts timedelta | float.
         if look_alike(first, second) and not has_duration:
             advice = ": for records, use tagged msgspec.Structs" if first.is_record and second.is_record else ""
             raise TypeError(f"the alternatives of a union must differ on the wire{advice}")

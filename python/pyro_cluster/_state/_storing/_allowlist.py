@@ -59,13 +59,13 @@ _STANDARD = {
 }
 _STANDARD_NAMES = frozenset((module, name) for module, names in _STANDARD.items() for name in names.split())
 
-# Where release 0.3 had Change, Holder and Event.
+# Stored data: pickles of release 0.3 name these modules for Change, Holder and Event.
 _MOVED = {f"pyro_cluster.{name}": f"pyro_cluster._services.{name}" for name in ("_names", "_lock", "_subscribe")}
-# Where releases 0.4 and 0.5 had the views of a table, such as the result of keys().
+# Stored data: those of 0.4 and 0.5 name this module for the views of a table, such as the result of keys().
 _MOVED["pyro_cluster._state._table"] = "pyro_cluster._state._storing._table"
 sys.modules.update({old: importlib.import_module(new) for old, new in _MOVED.items()})  # for users' own pickles
 
-# Until release 0.4, pickles named these by their private module.
+# Stored data: pickles up to release 0.4 name these by their private module.
 _RENAMED_ERRORS = ("NotExecuted", "OutcomeUnknown", "RemoteError")
 
 

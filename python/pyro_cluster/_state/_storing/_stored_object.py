@@ -173,7 +173,7 @@ class StoredObject:
                 raise
 
     def _save_after_reads(self) -> None:
-        """Save what read-only calls have changed, as earlier releases did. An object with atomic calls discards it.
+        """Save what read-only calls have changed. An object with atomic calls discards it.
 
         A read may have put a record of a table into an attribute, where a later change to it would miss the table.
         """

@@ -21,7 +21,7 @@ from typing import Any
 from ._overlay import Overlay
 from ._pickling import dumps
 
-HEADER = b'{"format": 2, "module": "", "attributes": []}\n'  # releases without tables parse it, and ask for an upgrade
+HEADER = b'{"format": 2, "module": "", "attributes": []}\n'  # Stored data: every state with tables begins so.
 
 PIECE_BYTES = 1 << 18  # roughly the size of a frame
 _KEY_BYTES = 16  # an estimate

@@ -15,7 +15,7 @@ class ClassHistory:
         self.has_served = False
         """Whether the state has been served with today's version of the class before."""
         self.has_served_in_release = False
-        """Whether release 0.4 has done so."""
+        """Stored data: whether release 0.4 has done so."""
         self.has_served_with_any_code = False
         """Like ``has_served``, whatever the checksum was."""
         self._dropped: dict[int | None, set[str]] = {}  # by the checksum of the code that drops them
@@ -51,7 +51,10 @@ class ClassHistory:
         self._dropped.setdefault(written.code, set()).update(written.dropped or ())
 
     def with_dropped(self, written: Definition) -> Definition:
-        """Add to a definition of a release up to 0.7 the attributes that the same code was later seen to drop."""
+        """Add to a definition the attributes that the same code was later seen to drop.
+
+        Stored data: the definitions of releases up to 0.7 lack them.
+        """
         if written.dropped is not None:
             return written
         return written._replace(dropped=sorted(self._dropped.get(written.code, ())) or None)
@@ -79,7 +82,7 @@ class ClassHistory:
 
     def may_always_have_changed(self, written: Definition) -> bool:
         """Report whether the entries of one version may have been unstable all along."""
-        if self._latest_code is None:  # Schemas of release 0.4 do not record instability.
+        if self._latest_code is None:  # Stored data: schemas of release 0.4 do not record instability.
             return self._now.may_always_have_changed(written)
         # Schemas are never removed, but a class that was mended, and whose entries were rewritten, is stable again.
         return not self._unstable_codes.isdisjoint({written.code, self._latest_code, self._now.definition.code})

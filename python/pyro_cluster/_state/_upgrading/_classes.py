@@ -33,7 +33,10 @@ _HEAP_TYPE = 1 << 9  # Py_TPFLAGS_HEAPTYPE, which every class made by a class st
 
 
 class Definition(NamedTuple):
-    """What a state records of a class. Release 0.4 recorded only the layout, and 0.3 nothing: the rest is None then."""
+    """What a state records of a class.
+
+    Stored data: release 0.4 recorded only the layout, and 0.3 nothing. The rest is None then.
+    """
 
     layout: list[str] | None = None
     """The fields, the members of an enum, or the attributes that ``__init__`` assigns."""
@@ -55,7 +58,10 @@ class Definition(NamedTuple):
     unstable: bool | None = None
     """Whether records were stored although they change when they are loaded."""
     dropped: list[str] | None = None
-    """The stored attributes that this version was seen to drop, and never to keep. Releases up to 0.7 have None."""
+    """The stored attributes that this version was seen to drop, and never to keep.
+
+    Stored data: it is None in the states of releases up to 0.7.
+    """
 
     @classmethod
     def from_json(cls, layout: list[str] | None, rest: Mapping[str, Any] | None) -> Definition:
@@ -78,7 +84,7 @@ class Definition(NamedTuple):
         return "setstate" in self.options and bool(self.code)
 
     def rest_as_json(self) -> dict[str, Any]:
-        """Return all but the layout, which stays where release 0.4 looks for it."""
+        """Return all but the layout, which states and schemas have in a place of its own."""
         return {name: value for name, value in self._asdict().items() if name != "layout" and value is not None}
 
 
@@ -212,7 +218,9 @@ def _spellings_of_kind(cls: type) -> set[str]:
     """Return the names that ``_builtin_base`` may give for one class under different Pythons.
 
     CPython keeps turning the types of its modules into heap types. So a subclass of deque has the kind "deque" up to
-    3.11, and "object" from 3.12 on. The stored name has to stay so, since release 0.7 compares it with its own.
+    3.11, and "object" from 3.12 on.
+
+    Stored data: states have either name.
     """
     names = set()
     for base in cls.__mro__:

@@ -69,7 +69,7 @@ def _check_construction(record: StoredRecord, now: RecordClass, written: Definit
 
 
 def _check_positions(now: RecordClass, layout: list[str] | None, count: int) -> None:
-    if layout is None:
+    if layout is None:  # Stored data: releases 0.3 and 0.4 did not record the names of these fields.
         if count != len(now.layout):
             raise UnpicklingError(
                 f"{now.name} has {len(now.layout)} fields, and an earlier release has stored {count} without their "

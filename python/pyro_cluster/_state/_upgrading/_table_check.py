@@ -154,7 +154,7 @@ class EntryCheck:
 
         value = self._reader.decode(stored, checking=True, unpickle=unpickle_and_search)
         for merge in merges:
-            # Releases up to 0.8 serve such entries, and an upgrade of this package alone must not stop the program.
+            # Stored data: releases up to 0.8 served such entries, so they must still load.
             if self._is_merged_already(stored[:PREFIX_BYTES], merge.cls):
                 self._refusals.warn(merge.explain())
             else:
@@ -273,7 +273,9 @@ class EntryCheck:
                 )
 
     def _name_struct_fields(self) -> None:
-        """Add the names of a Struct's fields to the schemas of release 0.4, which has stored only their values.
+        """Add the names of a Struct's fields to the schemas that lack them.
+
+        Stored data: release 0.4 has stored only their values.
 
         An entry with as many values as the class has fields shows that the class has served in that release. Shorter
         ones are then from before a field was added. Without such an entry the schema stays as it is, and is refused.

@@ -25,7 +25,7 @@ from ._comparison import declared_difference
 from ._table_reader import DEFAULTS, EntryReader
 from ._table_schemas import Schema
 
-_KEY = "examples"  # in the table of the defaults, where release 0.4 ignores it
+_KEY = "examples"  # in the table of the defaults
 _NO_SCHEMA = b"\xff" * PREFIX_BYTES
 _PER_SCHEMA = 4
 

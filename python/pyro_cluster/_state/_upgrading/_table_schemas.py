@@ -28,7 +28,7 @@ class Schema:
         parsed = json.loads(text)
         recorded = {(module, name): rest for module, name, rest in parsed.get("classes", ())}
         self.text = text
-        self.is_from_release = "classes" not in parsed
+        self.is_from_release = "classes" not in parsed  # Stored data: a schema of release 0.4.
         self.written = {
             (module, name): Definition.from_json(layout, recorded.get((module, name)))
             for module, name, layout in parsed["names"]

@@ -44,8 +44,8 @@ class Change(NamedTuple):
     def has_new_migration(self) -> bool:
         """Like ``has_other_code``, unless an upgrade of this package from a release up to 0.7 may be the cause.
 
-        Those releases have not recorded what a class drops or renews, and their states must outlast that upgrade.
-        Later ones have a list in ``dropped``, and so differ in more than the checksum.
+        Stored data: those releases have not recorded what a class drops or renews, and their states must outlast that
+        upgrade. Later ones have a list in ``dropped``, and so differ in more than the checksum.
         """
         today = self.now.definition
         differs_only_in_checksum = self.written._replace(code=today.code, unstable=False) == today
@@ -200,7 +200,8 @@ class Upgrade:
         """Complete and check the attributes that are not declared fields."""
         now, written = change.now, change.written
         if not now.fields and now.has_dict:
-            # An earlier release may have left the record without the attribute, so it shares the class's mutable value.
+            # Stored data: an earlier release may have left the record without the attribute, so that it shares the
+            # class's mutable value.
             for name, default in now.defaults.items():
                 if name not in vars(record) and is_mutable(getattr(now.cls, name)):
                     vars(record)[name] = default(record)

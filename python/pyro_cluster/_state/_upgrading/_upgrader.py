@@ -142,7 +142,10 @@ class ClassUpgrader:
         return written
 
     def _with_dropped(self, written: _Written, restored: list[str]) -> _Written:
-        """Complete ``dropped``, which releases up to 0.7 lack, by the attributes that the writer has not restored."""
+        """Complete ``dropped`` by the attributes that the writer has not restored.
+
+        Stored data: the states of releases up to 0.7 lack it.
+        """
         completed = dict(written)
         for name, (cls, definition) in written.items():
             if cls is self._codec.served:
