@@ -133,7 +133,7 @@ func (b *batcher) apply(ctx context.Context, c *fsm.Command, size int) (fsm.Resu
 }
 
 // isTooNew reports whether commands of kind k need a newer log format than the cluster has, so that
-// they would stop a node of an earlier version.  Plain registrations are answered without taking a
+// they would stop a node of an earlier release.  Plain registrations are answered without taking a
 // view, which makes them cheaper to apply (see [fsm.State]).
 func (b *batcher) isTooNew(k fsm.Kind) bool { return k.Format() > 0 && k.Format() > b.view().Format() }
 

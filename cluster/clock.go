@@ -40,9 +40,6 @@ func (t *term) readClock(ctx context.Context, id string) (time.Time, error) {
 		return t.opts.wall(), nil
 	}
 	body, err := t.members.call(ctx, peer{id, t.members.addressOf(raft.ServerID(id))}, requestClock, nil, nil)
-	if errors.Is(err, errAnswer) {
-		return time.Time{}, errors.ErrUnsupported // an earlier version does not know the request
-	}
 	if err != nil {
 		return time.Time{}, err
 	}
@@ -58,7 +55,7 @@ func (n *Node) handleClock(context.Context, *transport.Hello, []byte) ([]byte, e
 // stepClock moves the time of the state, and then the batcher's clock.  The batcher pauses
 // meanwhile: a command with a timestamp from before a step backward would undo the step.
 func (t *term) stepClock(ctx context.Context, by time.Duration) error {
-	if t.batcher.isTooNew(fsm.KindSetClock) {
+	if t.batcher.isTooNew(fsm.KindSetClock) { // Stored data: the first term on the directory of an old release
 		return fmt.Errorf("cluster: step the clock: %w", errors.ErrUnsupported)
 	}
 	resume, err := t.batcher.pause(ctx)

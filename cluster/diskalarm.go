@@ -45,7 +45,7 @@ func (r *diskAlarm) tell(ctx context.Context, size, free int64) {
 	v := r.View()
 	was := v.IsFull(r.ID)
 	is := isFull(was, size, free, r.Growth())
-	if is == was || fsm.KindDiskFull.Format() > v.Format() {
+	if is == was {
 		return
 	}
 	c := fsm.Command{Kind: fsm.KindDiskFree, Node: fsm.Node{ID: r.ID}}

@@ -12,7 +12,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftext"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/deadline"
@@ -22,6 +21,8 @@ import (
 // under "Full disks".
 
 // sparesDisk reports whether a node is in disk-full mode in v, and so keeps new events off its disk.
+//
+// Stored data: a log of a lower format has no other copy of its events to count on.
 func sparesDisk(v *fsm.View, node string) bool {
 	return v.IsFull(node) && v.Format() >= fsm.QuorumRoomFormat
 }
@@ -170,49 +171,10 @@ func (c *termConfig) unfit() error {
 	return c.stall()
 }
 
-// yieldTimeout bounds one attempt of a full leader to transfer leadership.  That waits for the running
-// calls of replicated objects, as a shutdown does.
-const yieldTimeout = 20 * time.Second
-
-// yieldWhileFull transfers leadership while this node's disk is full, until the term ends.  The leader
-// serves all subscriptions and replicated objects, and would have to get each event from another node.
-func (t *term) yieldWhileFull() {
-	var warned raftext.Warnings
-	for deadline.WaitTick(t.ctx, t.opts.timing.election/2) {
-		v := t.view()
-		if !sparesDisk(v, t.id) {
-			continue
-		}
-		successors := gather(t.otherVotersWithRoom(v), func(p peer) (peer, error) { return p, t.checkReady(p) })
-		if len(successors) == 0 {
-			continue
-		}
-		ctx, cancel := context.WithTimeout(t.ctx, yieldTimeout)
-		err := t.transferTo(ctx, successors[0])
-		cancel()
-		if err != nil && t.ctx.Err() == nil && warned.Due("transfer") {
-			t.opts.Logger.Warn("cluster: this node's disk is full, and it could not transfer leadership", "err", err)
-		}
-		deadline.Sleep(t.ctx, t.opts.timing.request) // each attempt delays writes
-	}
-}
-
-// checkReady returns an error unless another node is ready.  A drained one is not, and would hand
-// leadership back at once.
-func (t *term) checkReady(p peer) error {
-	ctx, cancel := context.WithTimeout(t.ctx, healthTimeout)
-	defer cancel()
-	body, err := t.members.call(ctx, p, requestHealth, nil, nil)
-	if err == nil && !transport.NewReader(body).Bool() {
-		err = fmt.Errorf("cluster: node %s is not ready", p.ID)
-	}
-	return err
-}
-
 // checkEventsStayWithout refuses to remove the last voter that has all events, as when the others have
 // kept some off their full disks.
 func (t *term) checkEventsStayWithout(ctx context.Context, s raft.Server) error {
-	if t.view().Format() < fsm.QuorumRoomFormat || !t.view().HasTopics() {
+	if !t.view().HasTopics() {
 		return nil
 	}
 	// A full node first asks the others, for up to storedTimeout.  The rest of the time is for the removal.

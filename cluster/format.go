@@ -3,48 +3,44 @@ package cluster
 import (
 	"context"
 	"encoding/binary"
-	"errors"
 	"fmt"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-// raiseFormat raises the log format to the newest that all members support, and reports whether it
-// did.  A member that does not answer prevents that, since it may run an earlier version.  So does a
-// member with [Options].HoldFormat.
-func (t *term) raiseFormat() bool {
-	want, present := *t.opts.format, t.view().Format()
-	// A new cluster ignores HoldFormat: it has no earlier release to go back to, and would lack even
-	// leases at format 0.
-	question, mayHold := formatToRead, present > 0
-	if mayHold {
-		question = formatToRaise
+// raiseFormat raises the log format to the newest that all members accept.  A member that does not
+// answer prevents that, since it may run an earlier version.
+//
+// A new cluster has no earlier release to go back to.  So it ignores [Options].HoldFormat, and a
+// member that does not answer only limits it to [fsm.MinFormat].
+func (t *term) raiseFormat(isNewCluster bool) {
+	question := formatToRaise
+	if isNewCluster {
+		question = formatToRead
 	}
-	isHeld := mayHold && t.opts.HoldFormat
-	if present >= want || isHeld {
-		return false
+	want := t.opts.answer(question)
+	if want <= t.view().Format() {
+		return
 	}
 	ctx, cancel := context.WithTimeout(t.ctx, t.opts.timing.election)
 	defer cancel()
-	var others []peer
-	for _, s := range t.members.servers() {
-		if string(s.ID) != t.id {
-			others = append(others, t.members.locate(s))
+	for _, a := range t.members.formats(ctx, t.id, question) {
+		switch {
+		case a.err == nil:
+			want = min(want, a.format)
+		case isNewCluster:
+			want = min(want, *t.opts.minFormat)
+		default:
+			return
 		}
 	}
-	formats := gather(others, func(p peer) (uint8, error) { return t.members.format(ctx, p, question) })
-	if len(formats) < len(others) {
-		return false
-	}
-	for _, f := range formats {
-		want = min(want, f)
-	}
 	if want <= t.view().Format() {
-		return false
+		return
 	}
-	_, err := t.apply(t.ctx, fsm.Command{Kind: fsm.KindSetFormat, Format: want, Actor: t.id})
-	return err == nil
+	if _, err := t.apply(t.ctx, fsm.Command{Kind: fsm.KindSetFormat, Format: want, Actor: t.id}); err == nil && !isNewCluster {
+		t.opts.Logger.Info("cluster: all nodes support a newer log format; enabled it", "format", want)
+	}
 }
 
 // checkFormat refuses a node that could not read the state.
@@ -65,32 +61,56 @@ func (t *term) checkFormat(ctx context.Context, p peer) error {
 	return nil
 }
 
-// formatQuestion is the body of a requestFormat.  Releases up to 0.4 ignore it, and never hold the
-// format.
+// formatQuestion is the body of a requestFormat.
 type formatQuestion string
 
 const (
 	formatToRead  formatQuestion = ""      // the highest format that the node can read
-	formatToRaise formatQuestion = "raise" // like formatToRead, but 0 with [Options].HoldFormat
+	formatToRaise formatQuestion = "raise" // the highest format to which it lets the cluster rise
 )
 
-func (n *Node) handleFormat(_ context.Context, _ *transport.Hello, question []byte) ([]byte, error) {
-	format := *n.opts.format
-	if n.opts.HoldFormat && formatQuestion(question) == formatToRaise {
-		format = 0
+// heldByLastRelease is how a node of release 0.10 with [Options].HoldFormat answers formatToRaise.
+const heldByLastRelease = 0
+
+// answer returns this node's answer to a question.
+func (o *Options) answer(question formatQuestion) uint8 {
+	if o.HoldFormat && question == formatToRaise {
+		return *o.minFormat
 	}
-	return binary.AppendUvarint(nil, uint64(format)), nil
+	return *o.format
+}
+
+func (n *Node) handleFormat(_ context.Context, _ *transport.Hello, question []byte) ([]byte, error) {
+	return binary.AppendUvarint(nil, uint64(n.opts.answer(formatQuestion(question)))), nil
 }
 
 // format asks a node for a format, at exactly that address.
 func (m *members) format(ctx context.Context, to peer, question formatQuestion) (uint8, error) {
 	body, err := m.links.Call(ctx, to.Address, to.ID, requestFormat, []byte(question), nil)
-	if errors.Is(err, errAnswer) {
-		return 0, nil // an earlier version does not know the request
-	}
 	if err != nil {
 		return 0, err
 	}
 	f, err := parseUint(body)
 	return uint8(min(f, 255)), err
+}
+
+// formatAnswer is a member's answer to a [formatQuestion].
+type formatAnswer struct {
+	peer
+	format uint8
+	err    error
+}
+
+// formats asks all members but self.
+func (m *members) formats(ctx context.Context, self string, question formatQuestion) []formatAnswer {
+	var others []peer
+	for _, s := range m.servers() {
+		if string(s.ID) != self {
+			others = append(others, m.locate(s))
+		}
+	}
+	return gather(others, func(p peer) (formatAnswer, error) {
+		format, err := m.format(ctx, p, question)
+		return formatAnswer{p, format, err}, nil
+	})
 }

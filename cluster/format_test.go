@@ -14,7 +14,7 @@ func TestHoldFormat(t *testing.T) {
 		nodes := newCluster(t, 3, func(_ int, o *Options) { o.format = new(uint8(previous)) })
 		restart := func(i int, hold bool) {
 			nodes[i].Close()
-			nodes[i].opts.format, nodes[i].opts.HoldFormat = nil, hold
+			nodes[i].opts.format, nodes[i].opts.HoldFormat = nil, hold // it still works at the previous format
 			nodes[i] = reopen(t, nodes[i])
 			waitServing(t, nodes...)
 		}
@@ -37,7 +37,7 @@ func TestHoldFormat(t *testing.T) {
 		wantHeld("one node holds it")
 
 		joining := testOptions(t, freeAddresses(t, 1)[0], 0, []string{nodes[0].Address()})
-		joining.HoldFormat = true
+		joining.HoldFormat, joining.minFormat = true, new(uint8(previous))
 		nodes = append(nodes, open(t, joining))
 		waitServing(t, nodes...)
 		restart(2, false)
@@ -51,7 +51,7 @@ func TestHoldFormat(t *testing.T) {
 func TestNewClusterHoldsTheNewestFormat(t *testing.T) {
 	t.Parallel()
 	simulate(t, func(t *testing.T) {
-		nodes := newCluster(t, 3, func(_ int, o *Options) { o.HoldFormat = true })
+		nodes := newCluster(t, 3, func(_ int, o *Options) { o.HoldFormat, o.minFormat = true, new(uint8(fsm.Format-1)) })
 		if got := nodes[0].LocalView().Format(); got != fsm.Format {
 			t.Errorf("got format %d, want %d", got, fsm.Format)
 		}

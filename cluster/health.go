@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"encoding/binary"
-	"errors"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
@@ -47,31 +46,28 @@ type healthChecker struct {
 func (c *healthChecker) check(ctx context.Context, h *Health) {
 	body := []byte(nil)
 	if h.ID == c.id {
-		body = c.handleHealth(ctx, withLogStore)
+		body = c.handleHealth(ctx)
 	} else {
 		var err error
 		body, err = c.members.call(ctx, peer{h.ID, h.RaftAddress}, requestHealth, withLogStore, nil)
 		if err != nil {
-			// An older version answers that it does not know the request.
-			h.Alive, h.Reason = errors.Is(err, errAnswer), explain(err)
+			h.Reason = explain(err)
 			return
 		}
 		h.MovedAt = c.members.port.MovedAt(h.RaftAddress)
 	}
 	f := transport.NewReader(body)
 	h.Ready, h.Reason, h.Follows, h.Applied = f.Bool(), f.Text(transport.MaxString), f.Text(transport.MaxString), f.Uint()
-	if f.More() {
-		h.LogStore = LogStore(f.Text(transport.MaxString))
-	}
+	h.LogStore = LogStore(f.Text(transport.MaxString))
 	h.Alive = f.End() == nil
 }
 
-// withLogStore is the body of a health request whose sender accepts the log store at the end of the
-// reply.  Older versions ignore the body, and reject a reply that is longer than they expect.
+// withLogStore is the body of a health request.  Without it, a node of release 0.10 leaves the log
+// store out of its reply.
 var withLogStore = []byte{1}
 
 // handleHealth reports this node's health.
-func (c *healthChecker) handleHealth(ctx context.Context, request []byte) []byte {
+func (c *healthChecker) handleHealth(ctx context.Context) []byte {
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
 	err := c.ready(ctx)
@@ -81,8 +77,5 @@ func (c *healthChecker) handleHealth(ctx context.Context, request []byte) []byte
 	}
 	b := transport.AppendString(transport.AppendString(varint.AppendBool(nil, err == nil), reason), c.watch.current().ID)
 	b = binary.AppendUvarint(b, c.machine.index())
-	if len(request) > 0 {
-		b = transport.AppendString(b, string(c.store))
-	}
-	return b
+	return transport.AppendString(b, string(c.store))
 }

@@ -100,7 +100,7 @@ func (l *leadership) runTerm(ctx context.Context) {
 	t := newTerm(ctx, number, l.config)
 	t.start()
 	if fresh {
-		t.raiseFormat() // must precede the first command that needs the new format
+		t.raiseFormat(true) // before the first command of a service, which would have to wait for it
 	}
 	l.current.Store(t)
 	l.config.watch.changes.Wake()

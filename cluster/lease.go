@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"time"
 
@@ -67,8 +66,7 @@ func (t *term) timeLeft(ctx context.Context, id string) ([]byte, error) {
 // TimeLeft implements nameserver.Store.  It asks the leader how long a lease lasts if nobody renews
 // it.  It returns 0 if the lease has expired or never existed.
 //
-// The errors are those of [Node.Renew], and [errors.ErrUnsupported] if the leader runs a version
-// that does not know the request.
+// The errors are those of [Node.Renew].
 func (n *Node) TimeLeft(ctx context.Context, id string) (time.Duration, error) {
 	ctx, cancel := n.forward.bounded(ctx)
 	defer cancel()
@@ -78,9 +76,6 @@ func (n *Node) TimeLeft(ctx context.Context, id string) (time.Duration, error) {
 		answer, err = n.forward.onLeader(ctx, requestTimeLeft, transport.AppendString(nil, id), local)
 		return err
 	})
-	if errors.Is(err, errAnswer) {
-		return 0, fmt.Errorf("%w: %w", errors.ErrUnsupported, err)
-	}
 	left, malformed := parseUint(answer)
 	return time.Duration(left), cmp.Or(err, malformed)
 }

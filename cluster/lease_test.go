@@ -90,6 +90,7 @@ func TestFormatWaitsForAllNodes(t *testing.T) {
 	t.Parallel()
 	simulate(t, func(t *testing.T) {
 		nodes := newCluster(t, 3, func(i int, o *Options) {
+			o.minFormat = new(uint8)
 			if i == 2 {
 				o.format = new(uint8)
 			}

@@ -57,10 +57,7 @@ func (l *lessor) Run(ctx context.Context) {
 	for last := l.now(); deadline.WaitTick(ctx, leaseTick); last = l.now() {
 		l.wake(l.now().Sub(last))
 		if ended := l.overdue(); len(ended) > 0 {
-			c := fsm.Command{Kind: fsm.KindEndLeases, Names: ended, Reason: "the lease expired"}
-			if l.view().Format() >= fsm.KindExpireLeases.Format() {
-				c.Kind = fsm.KindExpireLeases
-			}
+			c := fsm.Command{Kind: fsm.KindExpireLeases, Names: ended, Reason: "the lease expired"}
 			_, _ = l.apply(ctx, c) // if it failed, the next tick tries again
 			l.forget(ended)
 		}

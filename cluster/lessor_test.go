@@ -38,7 +38,7 @@ func (s *stateOnly) apply(_ context.Context, c fsm.Command) (fsm.Result, error) 
 func grantLeases(t *testing.T, ids ...string) *stateOnly {
 	t.Helper()
 	s := &stateOnly{State: fsm.New()}
-	commands := []fsm.Command{{Kind: fsm.KindSetFormat, Format: 1}}
+	commands := []fsm.Command{{Kind: fsm.KindSetFormat, Format: fsm.Format}}
 	for _, id := range ids {
 		commands = append(commands, fsm.Command{Kind: fsm.KindGrantLease, Lease: fsm.Lease{ID: id, TTL: 10 * time.Second}})
 	}

@@ -66,9 +66,5 @@ func TestRollingChangeOfLogStore(t *testing.T) {
 			}
 			return nil
 		})
-		// Older versions send no body, and reject a reply that has more than they know.
-		if reply := nodes[0].health.handleHealth(t.Context(), nil); strings.HasSuffix(string(reply), string(want[nodes[0].ID()])) {
-			t.Errorf("reply to an older version names the store: %q", reply)
-		}
 	})
 }

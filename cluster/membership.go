@@ -39,15 +39,14 @@ func (t *term) maintain() {
 		if err := t.replaceDead(voters); err != nil && t.ctx.Err() == nil {
 			t.opts.Logger.Warn("cluster: a dead node stays for now", "err", err)
 		}
-		if t.raiseFormat() {
-			t.opts.Logger.Info("cluster: all nodes support a newer log format; enabled it", "format", t.view().Format())
-		}
+		t.raiseFormat(false)
 	}
 }
 
 // reconcile makes the next change that one member needs.  It removes the member from the
-// configuration if it has a tombstone (earlier versions write that first), updates its address, or
-// promotes it to a voter.
+// configuration if it has a tombstone, updates its address, or promotes it to a voter.
+//
+// Stored data: early releases wrote the tombstone first, and may have stopped before the removal.
 func (t *term) reconcile(s raft.Server, ready map[string]int) error {
 	id := string(s.ID)
 	if v, ok := t.view().Node(id); ok && v.Removed {
@@ -105,9 +104,6 @@ func (t *term) promote(s raft.Server) error {
 // compacted.
 func (t *term) wantsEvents(ctx context.Context, s raft.Server) bool {
 	body, err := t.members.call(ctx, peer{string(s.ID), string(s.Address)}, requestWanted, nil, nil)
-	if errors.Is(err, errAnswer) {
-		return false // an earlier version, which has no topics
-	}
 	wanted, malformed := parseUint(body)
 	return err != nil || malformed != nil || wanted > 0
 }

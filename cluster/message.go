@@ -120,8 +120,7 @@ func parseStrings(b []byte) ([]string, error) {
 	return list, f.End()
 }
 
-// withNumber is set in the code of a result whose Number follows.  Earlier versions never ask for
-// commands that have one.
+// withNumber is set in the code of a result whose Number follows.
 const withNumber = 0x80
 
 func appendResult(b []byte, r fsm.Result) []byte {

@@ -56,6 +56,7 @@ type Node struct {
 	numbers      callmeta.Sequencer[string] // idempotency keys for commands that come without a session
 	messenger    *messenger
 	health       *healthChecker
+	gate         *gate
 	repairer     *segments.Repairer
 	responder    *responder
 	proposals    sync.Pool // holds *pooledProposal
@@ -228,9 +229,11 @@ func (n *Node) startRaft() (err error) {
 // connect creates the components that need raft.  It must run before [members.run] lets requests of
 // other nodes through, since it sets their handlers.
 func (n *Node) connect() {
+	n.gate = &gate{ctx: n.ctx, self: n.self.ID, opts: &n.opts, members: n.members, view: n.LocalView}
 	n.leadership.config = termConfig{
 		id: n.self.ID, opts: &n.opts, raft: n.raft, members: n.members, watch: n.watch,
 		view: n.LocalView, writing: &n.disk.Log.Writing, applying: &n.machine.applying, followers: &n.transport.Followers,
+		gate:          n.gate,
 		storesEvents:  n.storesEvents,
 		lacksNoEvents: n.lacksNoEvents,
 	}
@@ -278,8 +281,8 @@ func (n *Node) handlers() map[transport.RequestKind]requestHandler {
 			}
 			return n.status(), err
 		},
-		requestHealth: func(ctx context.Context, _ *transport.Hello, body []byte) ([]byte, error) {
-			return n.health.handleHealth(ctx, body), nil
+		requestHealth: func(ctx context.Context, _ *transport.Hello, _ []byte) ([]byte, error) {
+			return n.health.handleHealth(ctx), nil
 		},
 		requestReach: func(ctx context.Context, from *transport.Hello, _ []byte) ([]byte, error) {
 			return e.handleReach(ctx, from), nil
@@ -379,6 +382,7 @@ func (n *Node) start() {
 	n.wg.Go(func() { a.stayKnown(n.ctx) })
 	n.wg.Go(func() { a.publish(n.ctx) })
 	n.wg.Go(n.joinDiagnostics().run)
+	n.wg.Go(func() { n.gate.watch(n.reads.catchUp) })
 	n.wg.Go(func() { n.repairer.Run(n.ctx) })
 	n.wg.Go(func() { n.repairer.Sweep(n.ctx) })
 	n.wg.Go(func() {
@@ -570,11 +574,11 @@ func (n *Node) Apply(ctx context.Context, c fsm.Command) (fsm.Result, error) {
 	if err != nil {
 		return fsm.Result{}, err
 	}
+	if need := c.Kind.Format(); need > *n.opts.minFormat && need > n.LocalView().Format() {
+		return fsm.Result{Code: fsm.FormatNeeded}, nil // a leader of the last release could not read it
+	}
 	most := maxCommandBytes
 	if hasEvents(c.Kind) {
-		if c.Kind.Format() > n.LocalView().Format() {
-			return fsm.Result{Code: fsm.FormatNeeded}, nil // a leader of an earlier version could not read it
-		}
 		most = maxEventsBytes
 	}
 	if size > most {
@@ -603,7 +607,7 @@ func (n *Node) newSession() string { return n.self.ID + "/" + rand.Text()[:13] }
 
 // Ready is the readiness check.  It returns nil if a leader is known, this node is a voter, and it
 // has applied what the leader had committed at the time of the call.  It does not wait for a
-// leader.
+// leader.  Below [fsm.MinFormat] the error is [ErrOldFormat].
 //
 // A leader that cannot commit writes is not ready either, so that operators look at it and rolling
 // upgrades stop there.  Its followers stay ready: they serve reads, and no other node would accept
@@ -621,6 +625,9 @@ func (n *Node) Ready(ctx context.Context) error {
 	}
 	if err := n.reads.catchUp(ctx); err != nil {
 		return fmt.Errorf("%w: %w", ErrNoLeader, err)
+	}
+	if !n.gate.isOpen() {
+		return n.gate.refusal()
 	}
 	if t, err := n.leadership.term(); err == nil {
 		if err := t.takesWrites(ctx); err != nil {

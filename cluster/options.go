@@ -60,11 +60,11 @@ type Options struct {
 	// crash during the migration loses nothing.
 	LogStore LogStore
 	// HoldFormat keeps the cluster at its log format for as long as this node is a member, even when
-	// all nodes know a newer one.  A new cluster still begins with the newest.
+	// all nodes know a newer one.  A format below [fsm.MinFormat] still rises to that one, and a new
+	// cluster still begins with the newest.
 	HoldFormat bool
 	// Name is what people call the node, beside its id.  It may be empty.  No two nodes may have the
-	// same name.  Nodes of a version that knows no names stop when they find one in the log: upgrade
-	// all nodes before you name any.
+	// same name.
 	Name        string
 	Listen      string // host:port for raft and node-to-node requests; port 0 picks one
 	Advertise   string // host:port under which the other nodes reach Listen; empty means Listen
@@ -144,6 +144,7 @@ type Options struct {
 	disk       func(storage.Backend) storage.Backend
 	network    transport.Network
 	format     *uint8 // the highest log format that the node claims to read
+	minFormat  *uint8 // takes the place of fsm.MinFormat
 	space      func(path string) (size, free int64, err error)
 	wall       func() time.Time
 }
@@ -182,7 +183,7 @@ func (t *timing) keepaliveTimeout() time.Duration {
 }
 
 // heartbeat returns the longest interval between two heartbeats.  Raft sends one after a tenth to a
-// fifth of the election timeout, and leaders of older versions after a quarter.
+// fifth of the election timeout, so this leaves a margin.
 func (t *timing) heartbeat() time.Duration { return t.election / 4 }
 
 // leaderLease returns how long a voter's lease to its leader lasts.  With lease reads, a crash of
@@ -221,6 +222,9 @@ func (o *Options) check() error {
 	}
 	if o.format == nil {
 		o.format = new(uint8(fsm.Format))
+	}
+	if o.minFormat == nil {
+		o.minFormat = new(min(*o.format, fsm.MinFormat))
 	}
 	if o.space == nil {
 		o.space = storage.DiskSpace

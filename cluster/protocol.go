@@ -45,7 +45,7 @@ const (
 	requestWanted transport.RequestKind = 20
 	// requestVouched is a requestReadIndex or a requestRenew with a [voucher].
 	requestVouched transport.RequestKind = 21
-	// Kind 22 is reserved.  Older leaders send it before a leadership transfer, and ignore the error.
+	// Kind 22 is reserved, because early releases sent it.
 
 	// requestTimeLeft has the id of a lease.  The answer is its time left in nanoseconds.
 	requestTimeLeft transport.RequestKind = 23

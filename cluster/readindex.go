@@ -379,7 +379,7 @@ func (c *readIndexer) receive(v *voter, until time.Time) bool {
 	}
 	f := transport.NewReader(body)
 	theirs := f.Uint()
-	granted := f.More() && f.Bool() // an older version gives no leases
+	granted := f.More() && f.Bool() // the reply has this only if a lease was requested
 	if err != nil || code(kind) != codeOK || f.End() != nil {
 		v.hangUp()
 		return false

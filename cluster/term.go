@@ -25,6 +25,7 @@ type termConfig struct {
 	// applying runs while the state machine applies an entry.
 	applying  *storage.Stopwatch
 	followers *raftext.Followers
+	gate      *gate
 	// These are the node's methods of the same names.
 	storesEvents, lacksNoEvents func() bool
 }
@@ -86,7 +87,7 @@ func (t *term) start() {
 	t.wg.Go(func() { t.leases.Run(t.ctx) })
 	t.wg.Go(t.endWhenReplaced)
 	t.wg.Go(t.watchRoom)
-	t.wg.Go(t.yieldWhileFull)
+	t.wg.Go(t.yieldWhileUnfit)
 	t.wg.Go(func() { expireEvents(t.ctx, t.batcher.clock.Now, t.view, t.apply) })
 }
 

@@ -35,8 +35,7 @@ type timekeeper struct {
 	Clock  *termClock      // starts at the time of the last command in the state
 	Self   string          // id of this node
 	Others func() []string // ids of the other voters
-	// Read returns the wall clock of a voter, which may be this node.  The error is
-	// [errors.ErrUnsupported] if the voter runs a version that does not report its clock.
+	// Read returns the wall clock of a voter, which may be this node.
 	Read    func(ctx context.Context, id string) (time.Time, error)
 	Timeout time.Duration // timeout of Read; well below clockTolerance
 	// Step moves Clock and the time of the state without aging anything, see [fsm.KindSetClock].
@@ -78,8 +77,8 @@ func (k *timekeeper) Begin(ctx context.Context, hasCommands bool) {
 	if gap <= 0 {
 		return // if the state is ahead, Run moves it back
 	}
-	// A doubtful gap is skipped with a step, which ages nothing.  The step fails while a node runs an
-	// earlier version.  The gap then counts as elapsed time, as it does in that version.
+	// A doubtful gap is skipped with a step, which ages nothing.  If the step fails, the gap
+	// counts as elapsed time.
 	doubtful := hasCommands && (!confirmed || gap > maxTermGap)
 	if !doubtful || k.step(ctx, gap) != nil {
 		k.Clock.Add(gap)
@@ -159,7 +158,7 @@ func (k *timekeeper) read(ctx context.Context, id string) clockReading {
 }
 
 // poll returns the clocks of the voters that answer, this node's first, and how many make a quorum.
-// Voters of an earlier version do not count.  With hurry it returns as soon as a quorum agrees.
+// With hurry it returns as soon as a quorum agrees.
 func (k *timekeeper) poll(ctx context.Context, hurry bool) (readings []clockReading, quorum int) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -171,19 +170,16 @@ func (k *timekeeper) poll(ctx context.Context, hurry bool) (readings []clockRead
 		wg.Go(func() { answers <- k.read(ctx, id) })
 	}
 	readings = []clockReading{k.read(ctx, k.Self)}
-	voters := 1 + len(others)
+	quorum = (1+len(others))/2 + 1
 	for range others {
-		switch r := <-answers; {
-		case r.err == nil:
+		if r := <-answers; r.err == nil {
 			readings = append(readings, r)
-		case errors.Is(r.err, errors.ErrUnsupported):
-			voters--
 		}
-		if _, ok := quorumOffset(readings, voters/2+1); ok && hurry {
+		if _, ok := quorumOffset(readings, quorum); ok && hurry {
 			break
 		}
 	}
-	return readings, voters/2 + 1
+	return readings, quorum
 }
 
 // quorumOffset returns the first offset with which a quorum of the readings agrees.

@@ -20,7 +20,6 @@ const (
 
 	// These stand for the error of a voter's clock.
 	hung time.Duration = -1 // the voter does not answer
-	old  time.Duration = -2 // it runs an earlier version
 )
 
 // fakeVoters is a leader "a" and its followers, in simulated time.
@@ -63,12 +62,9 @@ func (v *fakeVoters) wall(ctx context.Context, id string) (time.Time, error) {
 	v.mu.Lock()
 	err := v.errs[id[0]-'a']
 	v.mu.Unlock()
-	switch err {
-	case hung:
+	if err == hung {
 		<-ctx.Done()
 		return time.Time{}, ctx.Err()
-	case old:
-		return time.Time{}, errors.ErrUnsupported
 	}
 	return rightTime().Add(err), nil
 }
@@ -108,7 +104,6 @@ func TestTimekeeperBegins(t *testing.T) {
 		"leader ahead":             {idle: day, errs: errs{day, 0, 0}},
 		"leader behind":            {idle: day, errs: errs{-time.Hour, 0, 0}},
 		"follower ahead":           {idle: day, errs: errs{0, year, 0}},
-		"earlier versions":         {idle: day, errs: errs{0, old, old}},
 		"two disagree":             {idle: day, errs: errs{year, 0, hung}, stepped: day, waited: time.Second},
 		"two disagree, one unset":  {idle: day, errs: errs{-25 * year, 0, hung}, stepped: day, waited: time.Second},
 		"only node far ahead":      {errs: errs{year}, off: year, stepped: year},
@@ -168,18 +163,18 @@ func TestQuorumMovesTheClockAfterTheHold(t *testing.T) {
 	})
 }
 
-// An earlier version has left the time of the state ahead.  It is moved back once all nodes can.
+// An earlier version has left the time of the state ahead.  It is moved back once the log format allows that.
 func TestStateAheadIsMovedBack(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		v := leadWithClocks(t, -year, 0, 0, old)
+		v := leadWithClocks(t, -year, 0, 0, 0)
 		refuse := func(r bool) {
 			v.mu.Lock()
 			defer v.mu.Unlock()
 			v.refuses = r
 		}
 		refuse(true)
-		v.pass(2*stepAfter, 0, 0, old)
+		v.pass(2*stepAfter, 0, 0, 0)
 		v.check(t, "during the upgrade", year, 0)
 		refuse(false)
 		v.pass(2*clockPollPeriod, 0, 0, 0)

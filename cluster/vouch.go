@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"encoding/binary"
-	"errors"
 	"fmt"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
@@ -23,11 +22,7 @@ type voucher struct {
 func (f *forwarder) vouching(ctx context.Context, kind transport.RequestKind, body []byte,
 	local func(context.Context, *term) ([]byte, error)) ([]byte, error) {
 	head := append(binary.AppendUvarint(nil, f.members.raft.CurrentTerm()), byte(kind))
-	answer, err := f.onLeader(ctx, requestVouched, append(head, body...), local)
-	if errors.Is(err, errAnswer) { // an older version does not know the request
-		return f.onLeader(ctx, kind, body, local)
-	}
-	return answer, err
+	return f.onLeader(ctx, requestVouched, append(head, body...), local)
 }
 
 // handleVouched answers a request that comes with a voucher.

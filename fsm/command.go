@@ -192,6 +192,10 @@ const (
 // It also changes which segments a size limit drops, see sparingFormat.
 const Format = 9
 
+// MinFormat is the lowest format with which the services of a node work.  The state machine itself
+// knows all formats, because it replays the logs of older releases.
+const MinFormat = 9
+
 // Format returns the format that a state must have to take commands of this kind.
 func (k Kind) Format() uint8 {
 	switch {

@@ -80,8 +80,8 @@ func failureName(c *Cursor, number uint64) string {
 // everyOffset is the range of all events.
 var everyOffset = Range{First: 0, Last: math.MaxUint64}
 
-// KeepsFailures reports whether the state has the format that takes [KindFailEvents].
-func (v *View) KeepsFailures() bool { return v.format >= failuresFormat }
+// keepsFailures reports whether the state has the format that takes [KindFailEvents].
+func (v *View) keepsFailures() bool { return v.format >= failuresFormat }
 
 // Failures yields the failures of a cursor's events that were stored after a revision, sorted by
 // offset.  Each comes with the time at which it was stored, in nanoseconds since 1970.
@@ -173,7 +173,7 @@ func (t topicTxn) forgetAllFailures(c *Cursor) {
 func (t topicTxn) forgetFailures(c *Cursor, ranges ...Range) {
 	// A state of an earlier format may have failures after a restore.  They stay until the format is
 	// raised, because nodes of earlier releases would not remove them.
-	if !t.KeepsFailures() || !t.hasFailures() {
+	if !t.keepsFailures() || !t.hasFailures() {
 		return
 	}
 	var names []string

@@ -14,7 +14,7 @@ import (
 
 func TestServersDoNotReadTheirGroup(t *testing.T) {
 	t.Parallel()
-	store := newFakeStore().Latest(t)
+	store := newFakeStore()
 	for i := range 10 {
 		store.Do(t, joinOf(i))
 		store.Suspect(t, "g", joinOf(i).Member.ID)

@@ -18,7 +18,7 @@ import (
 // TestJoinComparesContracts has servers join a group whose members promise something else.
 func TestJoinComparesContracts(t *testing.T) {
 	t.Parallel()
-	store := newFakeStore().Latest(t)
+	store := newFakeStore()
 	c := newClient(t, ClientOptions{}, startNode(t, store).address)
 	type contract = map[string]expose.Contract
 	join := func(member string, promises contract, renew bool) error {
@@ -80,7 +80,7 @@ func TestJoinComparesContracts(t *testing.T) {
 // TestServeComparesContracts has a program with another contract not begin to serve.
 func TestServeComparesContracts(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, newFakeStore().Latest(t))
+	n := startNode(t, newFakeStore())
 	ctx, stop := context.WithCancel(t.Context())
 	serve := func(object expose.Options, ready func(map[string]python.URI)) error {
 		return Serve(ctx, map[string]any{"greeters": &greeting{}}, ServeOptions{
@@ -105,7 +105,7 @@ func TestServeComparesContracts(t *testing.T) {
 }
 
 func TestVariableAdmitsRollback(t *testing.T) {
-	n := startNode(t, newFakeStore().Latest(t))
+	n := startNode(t, newFakeStore())
 	newer := JoinOptions{Contract: map[string]expose.Contract{"greet": expose.ReadOnly}}
 	if _, err := newClient(t, ClientOptions{}, n.address).Join(t.Context(), "greeters", uri("PYRO:greeters@127.0.0.1:1"), newer); err != nil {
 		t.Fatal(err)
@@ -143,7 +143,7 @@ func TestContractOf(t *testing.T) {
 // A canary has added a method, and has left.  The next version has another contract for it.
 func TestContractOfMethodThatNoMemberHas(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, newFakeStore().Latest(t))
+	n := startNode(t, newFakeStore())
 	c := newClient(t, ClientOptions{}, n.address)
 	answering := "PYRO:" + ObjectID + "@" + n.address
 	for _, row := range []struct {

@@ -98,7 +98,7 @@ func TestDeathIsSeen(t *testing.T) {
 
 func TestOwnClientsStillRemoveAndReplaceGroups(t *testing.T) {
 	t.Parallel()
-	store := newFakeStore().Latest(t)
+	store := newFakeStore()
 	c := newClient(t, ClientOptions{}, startNode(t, store).address)
 	for name, end := range map[string]func() error{
 		"remove":     func() error { _, err := c.Remove(t.Context(), "g"); return err },

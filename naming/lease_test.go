@@ -153,7 +153,7 @@ func TestLeaseIsLostAfterSleep(t *testing.T) {
 // What a lease keeps goes with it.
 func TestLeaseKeeps(t *testing.T) {
 	t.Parallel()
-	store := newFakeStore().Latest(t)
+	store := newFakeStore()
 	n := startNode(t, store)
 	c := newClient(t, ClientOptions{}, n.address)
 	ctx := t.Context()
@@ -197,7 +197,7 @@ func TestLeaseKeeps(t *testing.T) {
 // A server whose lease was lost joins again by itself.
 func TestServeJoinsAgain(t *testing.T) {
 	t.Parallel()
-	store := newFakeStore().Latest(t)
+	store := newFakeStore()
 	n := startNode(t, store)
 	ctx, cancel := context.WithCancel(t.Context())
 	served := make(chan error, 1)
@@ -231,7 +231,7 @@ func TestServeJoinsAgain(t *testing.T) {
 
 func TestTimeLeft(t *testing.T) {
 	t.Parallel()
-	ctx, store := t.Context(), newFakeStore().Latest(t)
+	ctx, store := t.Context(), newFakeStore()
 	c := newClient(t, ClientOptions{}, startNode(t, store).address)
 	store.Do(t, fsm.Command{Kind: fsm.KindGrantLease, Lease: fsm.Lease{ID: "l", TTL: 5 * time.Second}})
 	if left, err := c.TimeLeft(ctx, "l"); left != 2500*time.Millisecond || err != nil {

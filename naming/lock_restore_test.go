@@ -11,7 +11,7 @@ import (
 // owner may have taken or released locks since the backup.
 func TestOwnLeaseSurvivesRestore(t *testing.T) {
 	t.Parallel()
-	store := newFakeStore().Latest(t)
+	store := newFakeStore()
 	c := newClient(t, ClientOptions{}, startNode(t, store).address)
 	shared, err := c.Grant(t.Context(), protocol.MaxTTL)
 	if err != nil {

@@ -35,7 +35,7 @@ type lockRig struct {
 func withLockRig(t *testing.T, f func(t *testing.T, r *lockRig)) {
 	synctest.Test(t, func(t *testing.T) {
 		t.Cleanup(func() { time.Sleep(time.Minute) })
-		r := &lockRig{t: t, network: simnet.New(1, time.Millisecond), store: newFakeStore().Latest(t)}
+		r := &lockRig{t: t, network: simnet.New(1, time.Millisecond), store: newFakeStore()}
 		r.slow.Store = r.store
 		r.servant = nameserver.NewServer(&r.slow, nameserver.ServerOptions{}).Servant()
 		r.startNode()

@@ -48,7 +48,7 @@ func lockLater(ctx context.Context, c *Client, name string, opts LockOptions) <-
 // A lock has one holder at a time, each with a higher fence than the one before.
 func TestLock(t *testing.T) {
 	t.Parallel()
-	store := newFakeStore().Latest(t)
+	store := newFakeStore()
 	n := startNode(t, store)
 	a, b := newClient(t, ClientOptions{}, n.address), newClient(t, ClientOptions{}, n.address)
 	ctx := t.Context()
@@ -112,7 +112,7 @@ func TestLock(t *testing.T) {
 // Several locks can share a lease, and one of them can be given back.
 func TestLocksShareALease(t *testing.T) {
 	t.Parallel()
-	store := newFakeStore().Latest(t)
+	store := newFakeStore()
 	n := startNode(t, store)
 	c := newClient(t, ClientOptions{}, n.address)
 	lease, err := c.Grant(t.Context(), 0)
@@ -139,7 +139,7 @@ func TestLocksShareALease(t *testing.T) {
 // A node that hung may read a request long after its caller has gone.  It gets no lock then.
 func TestLateClaim(t *testing.T) {
 	t.Parallel()
-	store := newFakeStore().Latest(t)
+	store := newFakeStore()
 	c := newClient(t, ClientOptions{}, startNode(t, store).address)
 	lease, err := c.Grant(t.Context(), 0)
 	if err != nil {
@@ -162,7 +162,7 @@ func TestLateClaim(t *testing.T) {
 // A node that stops sends those who wait to another one, where they keep their place.
 func TestLockOutlivesNode(t *testing.T) {
 	t.Parallel()
-	store := newFakeStore().Latest(t)
+	store := newFakeStore()
 	store.Do(t, fsm.Command{Kind: fsm.KindGrantLease, Lease: fsm.Lease{ID: "l", TTL: time.Minute}})
 	store.Do(t, fsm.Command{Kind: fsm.KindLock, Name: "x", Lease: fsm.Lease{ID: "l"}})
 	first, second := startNode(t, store), startNode(t, store)
@@ -198,7 +198,7 @@ func TestLockWaitHoldsInOutage(t *testing.T) {
 
 func TestUnlockWithCanceledContext(t *testing.T) {
 	t.Parallel()
-	c := newClient(t, ClientOptions{}, startNode(t, newFakeStore().Latest(t)).address)
+	c := newClient(t, ClientOptions{}, startNode(t, newFakeStore()).address)
 	shared, err := c.Grant(t.Context(), 0)
 	if err != nil {
 		t.Fatal(err)
@@ -229,7 +229,7 @@ func TestLockLeavesNodeWithoutQuorum(t *testing.T) {
 		}
 		network, nodes := simnet.New(1, time.Millisecond), []string{"127.0.1.1", "127.0.1.2"}
 		for _, host := range nodes {
-			servant := nameserver.NewServer(newFakeStore().Latest(t), nameserver.ServerOptions{}).Servant()
+			servant := nameserver.NewServer(newFakeStore(), nameserver.ServerOptions{}).Servant()
 			for i, m := range servant.Methods {
 				if m.Name == "lock" {
 					servant.Methods[i].Func = lock

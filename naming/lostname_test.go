@@ -51,7 +51,7 @@ func TestNewClientWaitsForLostName(t *testing.T) {
 	} {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
-			store, member := newFakeStore().Latest(t), serveGreeting(t)
+			store, member := newFakeStore(), serveGreeting(t)
 			c := newClient(t, ClientOptions{}, startNode(t, store).address)
 			loseName(t, store, c, "greeter", member)
 
@@ -78,7 +78,7 @@ func TestNewClientWaitsForLostName(t *testing.T) {
 
 func TestOnlyLostNamesAreAwaited(t *testing.T) {
 	t.Parallel()
-	store, member := newFakeStore().Latest(t), uri("PYRO:greeter@127.0.0.1:1")
+	store, member := newFakeStore(), uri("PYRO:greeter@127.0.0.1:1")
 	c := newClient(t, ClientOptions{}, startNode(t, store).address)
 	for _, name := range []string{"lost", "removed", "left"} {
 		loseName(t, store, c, name, member)

@@ -12,7 +12,7 @@ import (
 
 func TestVanishedMembersJoinAgain(t *testing.T) {
 	t.Parallel()
-	store := newFakeStore().Latest(t)
+	store := newFakeStore()
 	c := newClient(t, ClientOptions{}, startNode(t, store).address)
 	var lease *Lease
 	end, err := c.Keep(t.Context(), time.Hour, func(ctx context.Context, l *Lease) error {
@@ -42,7 +42,7 @@ func TestVanishedMembersJoinAgain(t *testing.T) {
 
 func TestServeJoinsAgainAfterRemoval(t *testing.T) {
 	t.Parallel()
-	store := newFakeStore().Latest(t)
+	store := newFakeStore()
 	n := startNode(t, store)
 	ctx, cancel := context.WithCancel(t.Context())
 	served, ready := make(chan error, 1), make(chan struct{})

@@ -48,7 +48,7 @@ func (r *countingResolver) GroupAfter(ctx context.Context, name string, version 
 // A proxy hears of a new member by the one question that waits at the name server.
 func TestProxyFollowsGroup(t *testing.T) {
 	t.Parallel()
-	store := &blockingStore{Store: newFakeStore().Latest(t), t: t}
+	store := &blockingStore{Store: newFakeStore(), t: t}
 	join := func(id string) {
 		d := namingtest.Listen(t, core.DaemonOptions{})
 		who := expose.Method{Name: "who", Func: func(context.Context, []any) (any, error) { return id, nil }}

@@ -49,7 +49,7 @@ func awaitLine(t *testing.T, log *testlog.Log, text string) {
 func TestServeLogsThatItJoinsAgain(t *testing.T) {
 	for name, hasLogger := range map[string]bool{"default logger": false, "given logger": true} {
 		t.Run(name, func(t *testing.T) {
-			store := newFakeStore().Latest(t)
+			store := newFakeStore()
 			opts := ServeOptions{Nodes: []string{startNode(t, store).address}, Group: &JoinOptions{}, TTL: time.Second}
 			defaultLog := testlog.Default(t)
 			log := defaultLog
@@ -76,7 +76,7 @@ func TestServeLogsThatItJoinsAgain(t *testing.T) {
 func TestServeStartsAndStopsSilently(t *testing.T) {
 	log := testlog.Default(t)
 	stoppedNode := testport.Address(t)
-	nodes := []string{stoppedNode, startNode(t, newFakeStore().Latest(t)).address}
+	nodes := []string{stoppedNode, startNode(t, newFakeStore()).address}
 	for range 5 { // the client chooses its first node at random
 		stop := serveMember(t, ServeOptions{Nodes: nodes, Group: &JoinOptions{}})
 		stop()
@@ -89,7 +89,7 @@ func TestServeStartsAndStopsSilently(t *testing.T) {
 func TestFailuresToRegisterAgainAreLoggedOnce(t *testing.T) {
 	t.Parallel()
 	var log testlog.Log
-	store := newFakeStore().Latest(t)
+	store := newFakeStore()
 	c := newClient(t, ClientOptions{Logger: log.Logger()}, startNode(t, store).address)
 	attempts := 0
 	end, err := c.Keep(t.Context(), time.Second, func(_ context.Context, l *Lease) error {
@@ -115,7 +115,7 @@ func TestFailuresToRegisterAgainAreLoggedOnce(t *testing.T) {
 func TestFailuresToJoinAgainAreLoggedOnce(t *testing.T) {
 	t.Parallel()
 	var log testlog.Log
-	c := newClient(t, ClientOptions{Logger: log.Logger()}, startNode(t, newFakeStore().Latest(t)).address)
+	c := newClient(t, ClientOptions{Logger: log.Logger()}, startNode(t, newFakeStore()).address)
 	lease := &Lease{isKept: true}
 	refused := errors.New("refused")
 	failing := map[memberKey]bool{}

@@ -16,7 +16,7 @@ func (doorbell) Ring(times int) {}
 
 func TestServeAppliesOptionsWhereTheMethodIs(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, newFakeStore().Latest(t))
+	n := startNode(t, newFakeStore())
 	objects := map[string]any{"greeter": &greeting{}, "bell": doorbell{}}
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()

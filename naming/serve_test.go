@@ -70,7 +70,7 @@ func TestServe(t *testing.T) {
 // TestServeGroup: two programs serve one name, and one that stops is a member no more.
 func TestServeGroup(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, newFakeStore().Latest(t))
+	n := startNode(t, newFakeStore())
 	c := newClient(t, ClientOptions{}, n.address)
 	serve := func(zone string) (stop func() error) {
 		ctx, cancel := context.WithCancel(t.Context())

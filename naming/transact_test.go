@@ -11,7 +11,7 @@ import (
 // Compare-and-set, and changes that happen together or not at all.
 func TestTransact(t *testing.T) {
 	t.Parallel()
-	store := newFakeStore().Latest(t)
+	store := newFakeStore()
 	n := startNode(t, store)
 	c := newClient(t, ClientOptions{}, n.address)
 	ctx := t.Context()

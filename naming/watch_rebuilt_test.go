@@ -19,7 +19,7 @@ import (
 
 // startCluster serves a cluster with an id and some names.
 func startCluster(t *testing.T, id string, names int) *node {
-	store := newFakeStore().Latest(t)
+	store := newFakeStore()
 	store.Do(t, fsm.Command{Kind: fsm.KindInit, ClusterID: id})
 	for i := range names {
 		store.Do(t, registerAs(fmt.Sprint(id, i)))

@@ -39,7 +39,7 @@ func registerAs(name string, tags ...string) fsm.Command {
 
 func TestWatch(t *testing.T) {
 	t.Parallel()
-	store := newFakeStore().Latest(t)
+	store := newFakeStore()
 	c := newClient(t, ClientOptions{}, startNode(t, store).address)
 	began, err := c.Revision(t.Context())
 	if err != nil || began != 1 {
@@ -81,7 +81,7 @@ func TestWatch(t *testing.T) {
 // whatever becomes of the group later.
 func TestWatchTagOfGroup(t *testing.T) {
 	t.Parallel()
-	store := newFakeStore().Latest(t)
+	store := newFakeStore()
 	c := newClient(t, ClientOptions{}, startNode(t, store).address)
 	do := func(c fsm.Command) func() { return func() { store.Do(t, c) } }
 	member := func(kind fsm.Kind, group, id string) func() {
@@ -134,7 +134,7 @@ func TestWatchTagOfGroup(t *testing.T) {
 // A watch that waits goes on at another node when its own one fails, and misses nothing.
 func TestWatchChangesNodes(t *testing.T) {
 	t.Parallel()
-	store := newFakeStore().Latest(t)
+	store := newFakeStore()
 	nodes := []*node{startNode(t, store), startNode(t, store), startNode(t, store)}
 	c := newClient(t, ClientOptions{}, nodes[0].address, nodes[1].address, nodes[2].address)
 	done := make(chan []string)
@@ -171,7 +171,7 @@ func (r *recovers) Write(line []byte) (int, error) {
 // A watch outlives a time in which no node answers.  One that never had an answer ends.
 func TestWatchWaitsForNodes(t *testing.T) {
 	t.Parallel()
-	store := newFakeStore().Latest(t)
+	store := newFakeStore()
 	store.Do(t, registerAs("a"))
 	log := &recovers{store: store, t: t}
 	address := startNode(t, store).address
@@ -205,7 +205,6 @@ func TestWatchForgotten(t *testing.T) {
 	for range 3 {
 		store.Do(t, registerAs("a"))
 	}
-	store.Latest(t) // the history begins here
 	c := newClient(t, ClientOptions{}, startNode(t, store).address)
 	for change, err := range c.Watch(t.Context(), WatchOptions{After: 2}) {
 		if !errors.Is(err, ErrForgotten) {
@@ -222,7 +221,7 @@ func TestWatchForgotten(t *testing.T) {
 
 func TestListAt(t *testing.T) {
 	t.Parallel()
-	store := newFakeStore().Latest(t)
+	store := newFakeStore()
 	c := newClient(t, ClientOptions{}, startNode(t, store).address)
 	store.Do(t, registerAs("a", "old"))
 	revision := store.Do(t, registerAs("b")).Revision

@@ -15,7 +15,7 @@ import (
 )
 
 // admin adapts the Raft node to the administration API of the name server and of the web UI.
-type admin struct{ *cluster.Node }
+type admin struct{ cluster.Gated }
 
 func (a admin) Nodes(ctx context.Context) ([]naming.NodeInfo, error) {
 	members, err := a.Members(ctx)
@@ -37,7 +37,7 @@ func nodeInfo(m cluster.Member) naming.NodeInfo {
 }
 
 func (a admin) Health(ctx context.Context) (self string, nodes []naming.NodeHealth, err error) {
-	for _, h := range a.Node.Health(ctx) {
+	for _, h := range a.Gated.Health(ctx) {
 		nodes = append(nodes, naming.NodeHealth{
 			NodeInfo: nodeInfo(h.Member), Alive: h.Alive, Ready: h.Ready, Reason: h.Reason, Leader: h.Follows, Applied: h.Applied,
 			LogStore: string(h.LogStore),
@@ -47,7 +47,7 @@ func (a admin) Health(ctx context.Context) (self string, nodes []naming.NodeHeal
 }
 
 func (a admin) TransferLeadership(ctx context.Context, to string) error {
-	return adminError(a.Node.TransferLeadership(ctx, a.idOf(ctx, to)))
+	return adminError(a.Gated.TransferLeadership(ctx, a.idOf(ctx, to)))
 }
 
 func (a admin) RemoveNode(ctx context.Context, id string) error {

@@ -67,7 +67,7 @@ type Config struct {
 	LogStore cluster.LogStore
 	// HoldFormat keeps the cluster at its log format even when all nodes know a newer one, so that they
 	// can go back to the previous release.  Features that need the newer format stay off until no node
-	// sets it.  A new cluster still begins with the newest format.
+	// sets it.  A format below 9 still rises to 9, and a new cluster begins with the newest.
 	HoldFormat bool
 	// QuorumWait is how long a graceful shutdown may wait until the other nodes have a quorum without
 	// this one.  It does not wait if all running nodes are shutting down, or if there are fewer than

@@ -16,7 +16,7 @@ type messageTable []struct {
 }
 
 // messageKinds lists all messages between the services of different nodes.  The prefixes are wire
-// format, which nodes of earlier releases send and expect.
+// format, which nodes of the last release send and expect.
 func (n *Node) messageKinds() messageTable {
 	return messageTable{
 		{"console report", n.ui.Message(unknownMessage)},

@@ -33,7 +33,7 @@ func keepaliveTimeout(p cluster.Profile) time.Duration {
 // serveClients registers the node's objects and starts accepting Pyro clients.
 func (n *Node) serveClients(ctx context.Context, group *services) error {
 	raft := n.raft.Load()
-	n.names = nameserver.NewServer(raft, nameserver.ServerOptions{
+	n.names = nameserver.NewServer(raft.Gated(), nameserver.ServerOptions{
 		URI: n.uri, Guard: n.guard, Leader: raft.LeaderAddress, Consistency: n.cfg.Consistency,
 		Events: n.daemon.URI(events.ObjectID), Route: n.cfg.Route, Callers: n.callerReports(), Proxy: n.dial, Logger: n.log,
 	})
@@ -47,7 +47,7 @@ func (n *Node) serveClients(ctx context.Context, group *services) error {
 	if err := n.openGateway(routed); err != nil {
 		return err
 	}
-	adminServant := nameserver.AdminServant(n.names.Guarded(operator{admin{raft}, n}))
+	adminServant := nameserver.AdminServant(n.names.Guarded(operator{admin{raft.Gated()}, n}))
 	adminServant.Methods = append(adminServant.Methods, nameserver.IdentifyMethod(n.policy.Identify))
 	adminServant.Methods = append(adminServant.Methods, n.drainMethods()...)
 	adminServant.Methods = append(adminServant.Methods, n.guardMethods()...)
@@ -78,16 +78,17 @@ func (n *Node) serveClients(ctx context.Context, group *services) error {
 // caused by the end of ctx.
 func (n *Node) startBackground(ctx context.Context, group *services) {
 	raft := n.raft.Load()
+	gated := raft.Gated()
 	group.Go(func() { n.installACL(ctx) })
 	group.Go(func() { n.shareStats(ctx) })
 	group.Go(func() { n.pollReady(ctx) })
-	group.Go(func() { n.ui.Run(ctx, admin{raft}) })
-	group.Go(func() { n.events.Run(ctx, raft) })
-	group.Go(func() { n.conductor.Run(ctx, raft) })
+	group.Go(func() { n.ui.Run(ctx, admin{gated}) })
+	group.Go(func() { n.events.Run(ctx, gated) })
+	group.Go(func() { n.conductor.Run(ctx, gated) })
 	group.Go(func() { n.monitor.Run(ctx, raft) })
 	group.Go(func() {
 		prober := nameserver.Prober{
-			Store: raft, Leader: raft, Proxy: n.dial, Logger: n.log,
+			Store: gated, Leader: gated, Proxy: n.dial, Logger: n.log,
 			OnCertificate: n.monitor.SawCertificate, OnUnchecked: n.monitor.CouldNotCheck,
 		}
 		if err := prober.Run(ctx); err != nil && ctx.Err() == nil {
@@ -95,11 +96,11 @@ func (n *Node) startBackground(ctx context.Context, group *services) {
 		}
 	})
 	group.Go(func() {
-		reaper := nameserver.Reaper{Store: raft, Leader: raft, After: max(n.cfg.RemoveDeadMembers, 0), Proxy: n.dial, Logger: n.log}
+		reaper := nameserver.Reaper{Store: gated, Leader: gated, After: max(n.cfg.RemoveDeadMembers, 0), Proxy: n.dial, Logger: n.log}
 		reaper.Run(ctx)
 	})
 	group.Go(func() {
-		cleaner := nameserver.Cleaner{Store: raft, Leader: raft, Every: n.cfg.Autoclean, Proxy: n.dial, Logger: n.log}
+		cleaner := nameserver.Cleaner{Store: gated, Leader: gated, Every: n.cfg.Autoclean, Proxy: n.dial, Logger: n.log}
 		cleaner.Run(ctx)
 	})
 	if n.saver != nil {

@@ -18,11 +18,6 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/client/leaderwrite"
 )
 
-const (
-	formatWindow = 2 * time.Second // how long a new cluster gets to reach the log format that has topics
-	formatPoll   = 20 * time.Millisecond
-)
-
 // durable serves the durable topics. Their events go through the replicated log, so every node has
 // them.
 type durable struct {
@@ -60,9 +55,6 @@ func (d *durable) run(ctx context.Context, c fsm.Command) (fsm.Result, error) {
 	ctx, cancel := deadline.After(ctx, applyTimeout)
 	defer cancel()
 	r, err := d.cluster.Apply(ctx, c)
-	for waited := time.Duration(0); err == nil && r.Code == fsm.FormatNeeded && waited < formatWindow && deadline.Sleep(ctx, formatPoll); waited += formatPoll {
-		r, err = d.cluster.Apply(ctx, c)
-	}
 	if err != nil {
 		return fsm.Result{}, unavailable(err)
 	}
@@ -79,30 +71,16 @@ func (d *durable) fullNode(r fsm.Result) string {
 	})
 }
 
-// jobsView is a linearizable read for a call that needs log format 8.
-func (d *durable) jobsView(ctx context.Context) (*fsm.View, error) {
-	view, err := d.settledView(ctx)
-	if err == nil && !view.SchedulesJobs() {
-		return nil, protocol.JobsRefusal()
-	}
-	return view, err
-}
-
-// settledView is a linearizable read that gives a new cluster the time to raise its log format.
-func (d *durable) settledView(ctx context.Context) (*fsm.View, error) {
+// currentView is a linearizable read. Its error is a Pyro exception, ready to return to the client.
+func (d *durable) currentView(ctx context.Context) (*fsm.View, error) {
 	if !d.isRunning() {
 		return nil, errNotRunning()
 	}
-	for waited := time.Duration(0); ; waited += formatPoll {
-		view, err := d.cluster.View(ctx)
-		if err != nil {
-			return nil, unavailable(err)
-		}
-		isNewCluster := view.Format() == 0 && waited < formatWindow
-		if !isNewCluster || !deadline.Sleep(ctx, formatPoll) {
-			return view, nil
-		}
+	view, err := d.cluster.View(ctx)
+	if err != nil {
+		return nil, unavailable(err)
 	}
+	return view, nil
 }
 
 // errPurged means that events were purged during a search.
@@ -123,15 +101,12 @@ func (d *durable) create(ctx context.Context, topic string, limits fsm.Limits, s
 
 // createIfMissing creates a topic on its first use, and reports whether it was missing.
 func (d *durable) createIfMissing(ctx context.Context, topic string, limits fsm.Limits, settings string) (bool, error) {
-	view, err := d.settledView(ctx)
+	view, err := d.currentView(ctx)
 	if err != nil {
 		return false, err
 	}
 	if _, exists := view.Topic(topic); exists {
 		return false, d.announce(ctx, topic)
-	}
-	if view.Format() < fsm.KindAddTopic.Format() {
-		return true, d.create(ctx, topic, limits, settings)
 	}
 	r, err := d.apply(ctx, fsm.Command{Kind: fsm.KindAddTopic, Name: topic, Limits: limits, Settings: settings})
 	if err != nil {

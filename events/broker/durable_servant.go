@@ -215,21 +215,8 @@ func (d *durable) store(ctx context.Context, name string, created, next uint64, 
 	command := fsm.Command{Kind: fsm.KindAppend, Name: topic, Events: events, Expect: next}
 	if isDelayed {
 		command.Kind = fsm.KindAppendDelayed
-		if err := d.checkSchedulesJobs(ctx); err != nil {
-			return fsm.Result{}, err
-		}
 	}
 	return d.appendOne(ctx, command)
-}
-
-// checkSchedulesJobs refuses a call below log format 8. It does a linearizable read only if the
-// local view has a lower format.
-func (d *durable) checkSchedulesJobs(ctx context.Context) error {
-	if d.isRunning() && d.cluster.LocalView().SchedulesJobs() {
-		return nil
-	}
-	_, err := d.jobsView(ctx)
-	return err
 }
 
 func (d *durable) callRead(ctx context.Context, args *expose.Decoder, result *expose.Encoder) error {

@@ -6,8 +6,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-// Tests that use the client are in package broker_test, because package events imports this one.
-// They see the following, and [FakeCluster].
+// Tests that use the client are in package broker_test.  They see the following, and [FakeCluster].
 
 const (
 	ConsumerExpiry = consumerExpiry

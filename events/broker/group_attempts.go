@@ -12,8 +12,8 @@ import (
 // The leader counts delivery attempts in memory, and commits a count only when an attempt has
 // failed: when a subscriber asks for a retry, before the event is delivered again, and otherwise within
 // leadershipPoll. The next leader starts from those counts, and learns of the attempts that
-// still run from the subscribers that reclaim them. From log format 8 on, a retry is committed to the
-// schedule of the subscription instead.
+// still run from the subscribers that reclaim them. A retry is committed to the schedule of the
+// subscription instead.
 
 // attempt returns the number of the latest delivery.
 func (x *pendingDelivery) attempt() int {
@@ -143,9 +143,6 @@ func (m *member) extend(ctx context.Context, holds []protocol.Hold) ([]fsm.Range
 	if err != nil {
 		return nil, unavailable(err)
 	}
-	if !view.KeepsFailures() {
-		return nil, errNeedsUpgrade()
-	}
 	m.cursor.mu.Lock()
 	defer m.cursor.mu.Unlock()
 	if m.gone || m.awaited || !m.cluster.IsLeader() {
@@ -154,7 +151,7 @@ func (m *member) extend(ctx context.Context, holds []protocol.Hold) ([]fsm.Range
 	if !m.syncLocked(view) {
 		return nil, protocol.Refusal(m.id.topic, fsm.Result{Code: fsm.UnknownCursor})
 	}
-	if m.needsTokenLocked(view) {
+	if m.needsTokenLocked() {
 		return nil, errNotLeader
 	}
 	return protocol.RangesOf(m.retainLocked(holds, time.Now())), nil
@@ -184,52 +181,38 @@ func (m *member) withdraw(ranges []fsm.Range) {
 	}
 }
 
-// commitFailures stores failed attempts. Any node can call it. It does nothing while the cluster has
-// nodes of releases before 0.5, and the counts are then lost when the leader changes. The argument
-// created is [fsm.Cursor].Created, or 0 to match any cursor.
+// commitFailures stores failed attempts. Any node can call it. The argument created is
+// [fsm.Cursor].Created, or 0 to match any cursor.
 func (cs *cursors) commitFailures(ctx context.Context, id cursorID, created uint64, failures []fsm.Failure) error {
 	if len(failures) == 0 {
 		return nil
 	}
 	command := fsm.Command{Kind: fsm.KindFailJobs, Name: id.topic, Cursor: &fsm.Cursor{Name: id.name, Created: created}, Failures: failures}
-	switch view := cs.cluster.LocalView(); {
-	case !view.KeepsFailures():
-		return nil
-	case !view.SchedulesJobs():
-		command.Kind = fsm.KindFailEvents
-	}
 	r, err := cs.change(ctx, id, command)
 	cs.countVanished(id, failures, r.Count)
 	return err
 }
 
 // unsavedLocked returns the failures, and the marks of long jobs, that the next leader would not know of.
-func (c *cursor) unsavedLocked(v *fsm.View) (unsaved []fsm.Failure) {
+func (c *cursor) unsavedLocked() []fsm.Failure {
 	now := time.Now()
-	if v.KeepsFailures() {
-		unsaved = c.pending.unsavedFailures(now)
-	}
-	if v.SchedulesJobs() {
-		unsaved = append(unsaved, c.pending.unsavedMarks(now)...)
-	}
-	return unsaved
+	return append(c.pending.unsavedFailures(now), c.pending.unsavedMarks(now)...)
 }
 
 // saveFailures commits the unsaved failures and marks. After an error they stay unsaved, and
 // startSaving tries again.
 func (c *cursor) saveFailures() {
 	c.mu.Lock()
-	view := c.cluster.LocalView()
-	c.syncLocked(view) // an event that was acknowledged at another node must cost no write
-	unsaved, created := c.unsavedLocked(view), c.pending.cursor.Created
+	c.syncLocked(c.cluster.LocalView()) // an event that was acknowledged at another node must cost no write
+	unsaved, created := c.unsavedLocked(), c.pending.cursor.Created
 	c.mu.Unlock()
 	_ = c.commitFailures(c.ctx, c.id, created, unsaved)
 }
 
 // startSaving runs saveFailures in the background, unless that is under way or has nothing to do.
-func (c *cursor) startSaving(v *fsm.View) {
+func (c *cursor) startSaving() {
 	c.mu.Lock()
-	due := len(c.unsavedLocked(v)) > 0
+	due := len(c.unsavedLocked()) > 0
 	c.mu.Unlock()
 	if !due || !c.saving.CompareAndSwap(false, true) {
 		return

@@ -46,8 +46,8 @@ type outcome struct {
 	class   string // exception class of the error, or empty
 }
 
-// isPostponement reports whether the worker has asked for a retry without an error.  A worker that passes no
-// token speaks the protocol of release 0.5, in which a failure names no error either.
+// isPostponement reports whether the worker has asked for a retry without an error.  A call without the
+// optional token has no argument for an error either, so it counts as a failure.
 func (o *outcome) isPostponement() bool { return o.created != 0 && o.cause == "" && o.class == "" }
 
 // outcomeOf checks the arguments that retry_events and reject_events share.
@@ -99,9 +99,6 @@ func (cs *cursors) callRetry(ctx context.Context, args []any) (any, error) {
 	if delay > protocol.MaxRetryDelay {
 		return nil, python.ValueError.New("delay: got %v, want at most %v", delay, protocol.MaxRetryDelay)
 	}
-	if err := cs.checkKeepsFailures(ctx); err != nil {
-		return nil, err
-	}
 	var failures []fsm.Failure
 	for _, hold := range cs.buryExhausted(ctx, &o) {
 		failures = append(failures, fsm.Failure{Number: hold.Offset, Attempts: hold.Attempt, Retry: true, Delay: delay})
@@ -114,23 +111,6 @@ func (cs *cursors) callRetry(ctx context.Context, args []any) (any, error) {
 	}
 	return nil, nil
 }
-
-// checkKeepsFailures refuses a call while the cluster has nodes of earlier releases.
-func (cs *cursors) checkKeepsFailures(ctx context.Context) error {
-	if cs.cluster.LocalView().KeepsFailures() {
-		return nil
-	}
-	view, err := cs.cluster.View(ctx) // this node may lag
-	if err != nil {
-		return unavailable(err)
-	}
-	if !view.KeepsFailures() {
-		return errNeedsUpgrade()
-	}
-	return nil
-}
-
-func errNeedsUpgrade() error { return python.ValueError.New("%s", protocol.NeedsUpgrade) }
 
 // holdsOf parses an argument with the events that a program works on.
 func holdsOf(arg any) ([]protocol.Hold, error) {

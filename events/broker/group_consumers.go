@@ -11,9 +11,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-// An [fsm.Cursor] has one callback: the latest, which is the one that nodes of earlier releases
-// call. The list of all callbacks and the timeout are documents of the cluster, which those nodes
-// replicate as well:
+// An [fsm.Cursor] has one callback: the latest. The list of all callbacks and the timeout are
+// documents of the cluster:
 //
 //	subscription/CREATED/callback/URI   "REVISION SERIALIZER", with the subscriber as its actor
 //	subscription/CREATED/timeout        a duration
@@ -82,8 +81,9 @@ func (cs *cursors) addConsumer(ctx context.Context, id cursorID, sub fsm.Subscri
 	return cs.putConsumer(ctx, view, &x, consumer{uri: sub.URI, serializer: sub.Serializer, by: by})
 }
 
-// preserveConsumer writes a document for the cursor's callback before another one replaces it. The
-// callback has none if it subscribed at a node of an earlier release.
+// preserveConsumer writes a document for the cursor's callback before another one replaces it.
+//
+// Stored data: a callback that subscribed under release 0.2 has none.
 func (cs *cursors) preserveConsumer(ctx context.Context, v *fsm.View, x *fsm.Cursor) error {
 	if _, ok := v.Document(consumerPrefix(x) + x.Callback); ok || x.Callback == "" {
 		return nil

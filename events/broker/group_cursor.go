@@ -122,7 +122,7 @@ func (m *member) isSilent() bool {
 // memberOptions describe a subscriber.
 type memberOptions struct {
 	ackWait  time.Duration // how long it may hold an event
-	receipts bool          // it reports which events its program has received; clients of earlier releases do not
+	receipts bool          // it reports which events its program has received
 	numbered bool          // it wants the number of each attempt
 	address  string        // where it connects from, or the URI of a callback
 	name     string        // the display name that it has sent; may be empty
@@ -199,7 +199,7 @@ func (cs *cursors) list() []*cursor {
 // needs.
 func (cs *cursors) saveAll() {
 	for _, c := range cs.list() {
-		c.startSaving(cs.cluster.LocalView())
+		c.startSaving()
 	}
 }
 
@@ -373,7 +373,7 @@ func (c *cursor) tryTake(ctx context.Context, v *fsm.View, m *member, most int) 
 		letter = s.Letter
 	}
 	again.freed = c.freed.Channel()
-	gone := m.gone || m.awaited || m.needsTokenLocked(v)
+	gone := m.gone || m.awaited || m.needsTokenLocked()
 	c.mu.Unlock()
 	switch {
 	case gone || !c.cluster.IsLeader() || c.draining.Load():
@@ -514,8 +514,7 @@ func (m *member) requeue(number uint64) {
 }
 
 // acknowledge commits acknowledgements. Once it has returned nil, no leader redelivers the events.
-// Any node can call it. The argument created is [fsm.Cursor].Created, which needs log format 8, or 0
-// to match any cursor.
+// Any node can call it. The argument created is [fsm.Cursor].Created, or 0 to match any cursor.
 func (cs *cursors) acknowledge(ctx context.Context, id cursorID, created uint64, ranges []fsm.Range) error {
 	command := fsm.Command{Kind: fsm.KindAck, Name: id.topic, Cursor: &fsm.Cursor{Name: id.name, Created: created, Acked: ranges}}
 	if created != 0 {

@@ -276,7 +276,7 @@ func (cs *cursors) callNext(ctx context.Context, args *expose.Decoder, result *e
 		answer = protocol.AppendNotes(answer, contended, notesOf(events))
 	}
 	if m.numbered {
-		answer = protocol.AppendAttempts(answer, cs.attemptsOf(events))
+		answer = protocol.AppendAttempts(answer, attemptsOf(events))
 	}
 	plain := make([]fsm.Event, len(events))
 	for i := range events {
@@ -395,12 +395,8 @@ func removal(id cursorID) fsm.Command {
 	return fsm.Command{Kind: fsm.KindRemoveCursor, Name: id.topic, Cursor: &fsm.Cursor{Name: id.name}}
 }
 
-// attemptsOf returns the numbers of the attempts. It returns none while the cluster has nodes of
-// earlier releases, because the next leader might not know them.
-func (cs *cursors) attemptsOf(events []delivery) []int {
-	if !cs.cluster.LocalView().KeepsFailures() {
-		return nil
-	}
+// attemptsOf returns the numbers of the attempts.
+func attemptsOf(events []delivery) []int {
 	attempts := make([]int, len(events))
 	for i := range events {
 		attempts[i] = events[i].attempt

@@ -3,7 +3,6 @@ package broker
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
@@ -48,13 +47,8 @@ func (c *cursor) deadLetter(ctx context.Context, d *death) {
 }
 
 // bury appends a dead letter to the topic x.Dead, and acknowledges its event. Any node can call it.
-func (cs *cursors) bury(ctx context.Context, id cursorID, x *fsm.Cursor, d *death) (err error) {
-	buried := 1
-	if cs.cluster.LocalView().SchedulesJobs() {
-		buried, err = cs.buryWithDetails(ctx, id, x, d)
-	} else {
-		err = cs.buryPlainly(ctx, id, x, d)
-	}
+func (cs *cursors) bury(ctx context.Context, id cursorID, x *fsm.Cursor, d *death) error {
+	buried, err := cs.commitLetter(ctx, id, x, d)
 	if err == nil {
 		cs.counters.dead.Add(uint64(buried))
 		cs.count(id, outcomes.Update{Counts: outcomes.Counts{Dead: float64(buried)}})
@@ -65,9 +59,9 @@ func (cs *cursors) bury(ctx context.Context, id cursorID, x *fsm.Cursor, d *deat
 	return err
 }
 
-// buryWithDetails writes a dead letter with its details, and acknowledges the event, in one command.
+// commitLetter writes a dead letter with its details, and acknowledges the event, in one command.
 // It returns 0 if another call has ended the event first.
-func (cs *cursors) buryWithDetails(ctx context.Context, id cursorID, x *fsm.Cursor, d *death) (buried int, err error) {
+func (cs *cursors) commitLetter(ctx context.Context, id cursorID, x *fsm.Cursor, d *death) (buried int, err error) {
 	r, err := cs.run(ctx, fsm.Command{
 		Kind: fsm.KindBury, Name: id.topic, Cursor: withDeadTopic(x, x.Dead), Expect: d.life,
 		Events: []fsm.NewEvent{{Key: d.Key, Data: d.Data}},
@@ -88,23 +82,13 @@ func withDeadTopic(x *fsm.Cursor, dead string) *fsm.Cursor {
 	return &fsm.Cursor{Name: x.Name, Created: x.Created, Delivery: fsm.Delivery{Dead: dead}}
 }
 
-// buryPlainly writes a letter as releases before 0.6 do.
-func (cs *cursors) buryPlainly(ctx context.Context, id cursorID, x *fsm.Cursor, d *death) error {
-	// The id deduplicates the event if the leader fails between the append and the acknowledgement.
-	letter := fsm.NewEvent{ID: fmt.Sprintf("%d/%d", x.Created, d.Number), Key: d.Key, Data: d.Data}
-	if _, err := cs.run(ctx, fsm.Command{Kind: fsm.KindAppend, Name: x.Dead, Events: []fsm.NewEvent{letter}}); err != nil {
-		return err
-	}
-	return cs.acknowledge(ctx, id, 0, []fsm.Range{{First: d.Number, Last: d.Number}})
-}
-
 // callReject makes dead letters of events at once. Like a retry, it works at any node.
 func (cs *cursors) callReject(ctx context.Context, args []any) (any, error) {
 	o, err := cs.outcomeOf(ctx, args[0], args[1], args[2], args[3], args[4], args[5])
 	if err != nil {
 		return nil, err
 	}
-	view, err := cs.jobsView(ctx)
+	view, err := cs.currentView(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -138,7 +122,7 @@ func (cs *cursors) buryExhausted(ctx context.Context, o *outcome) (others []prot
 	if o.cause == "" || !slices.ContainsFunc(o.holds, isLast) {
 		return o.holds
 	}
-	view, err := cs.jobsView(ctx)
+	view, err := cs.currentView(ctx)
 	if err != nil {
 		return o.holds
 	}

@@ -169,19 +169,19 @@ func TestRequeueInPages(t *testing.T) {
 	})
 }
 
+// Stored data: up to release 0.5 a dead letter was a plain event, whose id named the group and the job.
 func TestRequeueOfAPlainLetter(t *testing.T) {
 	t.Parallel()
 	withJobs(t, 0, func(j jobs) {
-		j.holdFormat()
 		j.publish("a", 0)
 		w := j.join("x", map[string]any{"tries": 1})
-		j.must(w.retry(w.get(1, 1, 0), 0, "e"))
-		w.wantNone(time.Second)
-		letter := j.letters(true)[0]
-		if letter.Letter != nil {
-			j.Errorf("with a held format: got %+v", letter.Letter)
-		}
-		j.raiseFormat()
+		topic, _ := j.state.LocalView().Topic("t")
+		group, _ := topic.Cursor("x")
+		dead, err := j.state.ReadEvents(j.Context(), "t", 1, 1)
+		j.must(err)
+		letter := fsm.NewEvent{ID: fmt.Sprintf("%d/1", group.Created), Data: dead[0].Data}
+		j.apply(fsm.Command{Kind: fsm.KindAppend, Name: group.Dead, Events: []fsm.NewEvent{letter}})
+		j.apply(fsm.Command{Kind: fsm.KindAck, Name: "t", Cursor: &fsm.Cursor{Name: "x", Acked: []fsm.Range{{First: 1, Last: 1}}}})
 		j.requeue("x", "", "0 requeued, 0 skipped, 1 old")
 		j.requeue("x", letter.ID, "1 requeued, 0 skipped, 0 old")
 		job := w.get(1, 1, 0)

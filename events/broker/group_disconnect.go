@@ -20,7 +20,7 @@ func (m *member) Close() error {
 // startGracePeriod keeps a disconnected subscriber's events for up to reclaimGrace, if it is at work
 // on one and can reconnect. It reports whether it did.
 func (m *member) startGracePeriod() bool {
-	if !m.numbered { // a callback, or a client of an earlier release
+	if !m.numbered { // a callback, or a client that has not asked for the numbers of attempts
 		return false
 	}
 	// The subscriber cannot return to a draining node, and remove keeps its events for the next

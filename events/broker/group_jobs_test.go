@@ -14,7 +14,6 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/events/broker"
-	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
@@ -330,31 +329,5 @@ func TestLongHeldJob(t *testing.T) {
 		j.must(s.Ack(j.Context(), job))
 		time.Sleep(time.Second)
 		wantProblems(j.T, j.client)
-	})
-}
-
-// TestJobsNeedAllNodes: until the log format is raised, both the client and the node refuse.
-func TestJobsNeedAllNodes(t *testing.T) {
-	t.Parallel()
-	withJobs(t, 1, func(j jobs) {
-		j.must(j.state.LowerFormat())
-		s := j.worker(events.DurableOptions{})
-		job := j.next(s, 0)
-		for _, err := range []error{s.Extend(j.Context(), job), s.Retry(j.Context(), job, 0)} {
-			if !errors.Is(err, errors.ErrUnsupported) {
-				j.Errorf("got %v, want ErrUnsupported", err)
-			}
-		}
-		raw, holds := openLegacy(j.T, j.net, 0), protocol.AppendHolds(nil, []protocol.Hold{{Offset: 1, Attempt: 1}})
-		defer raw.Close()
-		for _, err := range []error{
-			raw.Call(j.Context(), "extend_events", nil, raw.key, holds),
-			raw.Call(j.Context(), "retry_events", nil, "t", "x", holds, 0),
-		} {
-			if err == nil || !strings.Contains(err.Error(), protocol.NeedsUpgrade) {
-				j.Errorf("got %v, want the node to refuse", err)
-			}
-		}
-		j.must(s.Ack(j.Context(), job))
 	})
 }

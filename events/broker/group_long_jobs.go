@@ -91,9 +91,6 @@ const callbackReservation = 20 * time.Second
 // leader loads the marks during its reclaimGrace.  Callbacks get no marks before, since nobody would
 // acknowledge their events after a crash.
 func (c *pushConsumer) reserveRunning(ctx context.Context) {
-	if !c.cluster.LocalView().SchedulesJobs() {
-		return
-	}
 	c.stateMu.Lock()
 	offsets := slices.Collect(maps.Keys(c.running))
 	c.stateMu.Unlock()

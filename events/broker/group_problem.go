@@ -241,7 +241,7 @@ func (cs *cursors) leaderProblems(ctx context.Context) (list []Problem, err erro
 	}
 	answer, ok := cs.askLeader(ctx, view, []byte{problemsRequest})
 	if !ok {
-		return nil, python.PyroError.New("the leader does not report on subscriptions: it has just changed, or runs an earlier release")
+		return nil, python.PyroError.New("the leader does not report on subscriptions: it has just changed, or is not ready")
 	}
 	err = json.Unmarshal(answer, &list)
 	return list, err

@@ -50,7 +50,7 @@ func (cs *cursors) callRequeue(ctx context.Context, args []any) (any, error) {
 	if p.last, err = countOf("last", args[4]); err != nil {
 		return nil, err
 	}
-	view, err := cs.jobsView(ctx)
+	view, err := cs.currentView(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -109,23 +109,6 @@ func TestDueJobBehindABacklogHoldsUpNoOther(t *testing.T) {
 	})
 }
 
-// A Go worker that is busy asks for no job, and its extensions are refused until it has a token.
-func TestBusyWorkerLearnsOfARaisedFormat(t *testing.T) {
-	t.Parallel()
-	withJobs(t, 0, func(j jobs) {
-		j.holdFormat()
-		j.publish("a", 0)
-		w := j.join("x", nil)
-		w.get(1, 1, 0)
-		j.raiseFormat()
-		var answer []byte
-		j.must(w.proxy.Call(j.Context(), "next_events", &answer, w.session.Key, 0, []byte{}, 0, []byte{}))
-		if protocol.NextStatus(answer[0]) != protocol.NextGone {
-			j.Error("the worker was not told to open its subscription again")
-		}
-	})
-}
-
 func TestDroppedWaitingJobsAreLost(t *testing.T) {
 	t.Parallel()
 	withJobs(t, 0, func(j jobs) {
@@ -261,30 +244,19 @@ func TestLateOutcomeInAnotherGroup(t *testing.T) {
 	}
 }
 
-func TestHeldFormat(t *testing.T) {
+// Stored data: release 0.5 counted a retry in a document, with KindFailEvents.
+func TestRetryOfAnOldFormat(t *testing.T) {
 	t.Parallel()
 	withJobs(t, 0, func(j jobs) {
-		j.holdFormat()
 		j.publish("a", 0)
+		j.apply(fsm.Command{Kind: fsm.KindPutCursor, Name: "t", Cursor: &fsm.Cursor{Name: "x", Next: 1}})
+		j.atFormat(7, fsm.Command{
+			Kind: fsm.KindFailEvents, Name: "t", Cursor: &fsm.Cursor{Name: "x"},
+			Failures: []fsm.Failure{{Number: 1, Attempts: 1, Retry: true, Delay: time.Minute}},
+		})
 		w := j.join("x", nil)
-		job := w.get(1, 1, 0)
-		time.Sleep(2 * time.Second)
-		_, err := j.store("b", time.Second)
-		for _, err := range []error{err, w.reject(job, "e"), j.call("requeue_events", nil, "t", "x")} {
-			j.wantCode(err, fsm.FormatNeeded)
-			if err == nil || !strings.Contains(err.Error(), "--hold-format") {
-				j.Errorf("got %v, want it to name the held format", err)
-			}
-		}
-		j.must(w.retry(job, time.Minute, "e"))
-		tokens := []string{w.session.Group}
-
-		j.raiseFormat()
 		j.must(w.retry(w.get(1, 2, time.Minute), time.Minute, "e"))
 		j.must(w.ack(w.get(1, 3, time.Minute)))
-		if tokens = append(tokens, w.session.Group); tokens[0] != "" || tokens[1] == "" {
-			j.Errorf("got the tokens %q, want one only after the upgrade", tokens)
-		}
 		if documents := slices.Collect(j.state.LocalView().Documents("")); len(documents) > 0 {
 			j.Errorf("the state keeps %v", documents)
 		}

@@ -12,12 +12,8 @@ import (
 // An offset names another job after a restore, or after its topic or subscription was created again.  So
 // a worker gets a token for the cluster and the subscription, and passes it with the outcome of a job.
 
-// tokenOf returns the token of a subscription.  There is none below log format 8, so a token also tells
-// a worker that all nodes take it.
+// tokenOf returns the token of a subscription.
 func tokenOf(v *fsm.View, x *fsm.Cursor) string {
-	if !v.SchedulesJobs() {
-		return ""
-	}
 	return fmt.Sprintf("%s/%d", v.ClusterID(), x.Created)
 }
 
@@ -61,14 +57,14 @@ func subscriptionIn(v *fsm.View, id cursorID) (t fsm.Topic, x fsm.Cursor, err er
 }
 
 // needsTokenLocked reports whether the subscriber must open its subscription again to get the present
-// token, because the log format has risen or the subscription was created again.
-func (m *member) needsTokenLocked(v *fsm.View) bool {
+// token, because the subscription was created again.
+func (m *member) needsTokenLocked() bool {
 	exists := m.pending.cursor.Name != ""
-	return m.wantsToken && exists && v.SchedulesJobs() && m.tokenFor != m.pending.cursor.Created
+	return m.wantsToken && exists && m.tokenFor != m.pending.cursor.Created
 }
 
 func (m *member) needsToken() bool {
 	m.cursor.mu.Lock()
 	defer m.cursor.mu.Unlock()
-	return m.needsTokenLocked(m.cluster.LocalView())
+	return m.needsTokenLocked()
 }

@@ -187,11 +187,13 @@ func (j jobs) apply(c fsm.Command) {
 	}
 }
 
-// holdFormat gives the cluster the log format of release 0.5.
-func (j jobs) holdFormat() {
+// atFormat applies commands as an old release did at its log format, and then raises the format again.
+func (j jobs) atFormat(format uint8, commands ...fsm.Command) {
 	j.Helper()
 	j.must(j.state.LowerFormat())
-	j.apply(fsm.Command{Kind: fsm.KindSetFormat, Format: 7})
+	j.apply(fsm.Command{Kind: fsm.KindSetFormat, Format: format})
+	for _, c := range commands {
+		j.apply(c)
+	}
+	j.apply(fsm.Command{Kind: fsm.KindSetFormat, Format: fsm.Format})
 }
-
-func (j jobs) raiseFormat() { j.apply(fsm.Command{Kind: fsm.KindSetFormat, Format: fsm.Format}) }

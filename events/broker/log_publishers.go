@@ -16,10 +16,6 @@ var (
 	clusterPrefix = [8]byte{'c', 'l', 'u', 's', 't', 'e', 'r'}
 )
 
-// clusterInIDFormat is the log format from which all nodes mix the cluster's id into those ids. A
-// restored or rebuilt cluster uses sequence numbers again, and its events must not pass for duplicates.
-const clusterInIDFormat = 9
-
 // topicPublisher returns the publisher id for the events of a durable topic. Created distinguishes
 // topics of the same name.
 func topicPublisher(v *fsm.View, created uint64) protocol.PublisherID {
@@ -29,12 +25,12 @@ func topicPublisher(v *fsm.View, created uint64) protocol.PublisherID {
 // clusterPublisher returns the publisher id for the cluster's own events.
 func clusterPublisher(v *fsm.View) protocol.PublisherID { return logPublisher(v, clusterPrefix, 0) }
 
+// logPublisher mixes the cluster's id into the publisher id. A restored or rebuilt cluster uses sequence
+// numbers again, and its events must not pass for duplicates.
 func logPublisher(v *fsm.View, prefix [8]byte, number uint64) (id protocol.PublisherID) {
-	if v.Format() >= clusterInIDFormat {
-		hash := fnv.New64a()
-		hash.Write([]byte(v.ClusterID()))
-		number ^= hash.Sum64()
-	}
+	hash := fnv.New64a()
+	hash.Write([]byte(v.ClusterID()))
+	number ^= hash.Sum64()
 	copy(id[:], prefix[:])
 	binary.BigEndian.PutUint64(id[8:], number)
 	return id

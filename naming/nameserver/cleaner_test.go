@@ -38,7 +38,7 @@ func TestCleaner(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				store, leader := newFakeStore().Latest(t), &namingtest.Leadership{}
+				store, leader := newFakeStore(), &namingtest.Leadership{}
 				leader.Store(tt.leads)
 				for name, uri := range map[string]string{"a": uri1, "a2": "PYRO:p@h1:1", "b": uri2, "by name": "PYRONAME:b", "unix": "PYRO:o@./u:socket"} {
 					store.Do(t, fsm.Command{Kind: fsm.KindRegister, Name: name, URI: uri})
@@ -75,7 +75,7 @@ func TestCleaner(t *testing.T) {
 func TestCleanerKeepsNameWhileDNSFails(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		store, leader := newFakeStore().Latest(t), &namingtest.Leadership{}
+		store, leader := newFakeStore(), &namingtest.Leadership{}
 		leader.Store(true)
 		store.Do(t, fsm.Command{Kind: fsm.KindRegister, Name: "a", URI: uri1})
 		began := time.Now()
@@ -98,7 +98,7 @@ func TestCleanerKeepsNameWhileDNSFails(t *testing.T) {
 func TestCleanerKeepsBusyServer(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		store, leader := newFakeStore().Latest(t), &namingtest.Leadership{}
+		store, leader := newFakeStore(), &namingtest.Leadership{}
 		leader.Store(true)
 		for _, name := range []string{"busy", "dead", "unplugged"} {
 			store.Do(t, fsm.Command{Kind: fsm.KindRegister, Name: name, URI: "PYRO:o@" + name + ":1"})

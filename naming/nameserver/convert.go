@@ -24,7 +24,7 @@ func (s *Server) convertToGroups(ctx context.Context, c *fsm.Command, groups []s
 		groups = groups[first:]
 		e, _ := v.Entry(groups[0])
 		// The idempotency key belongs to c.  The condition alone makes the conversion happen once.
-		done, err := s.commitIf(ctx, v, withOrigin(c, fsm.Command{
+		done, err := s.commitIf(ctx, withOrigin(c, fsm.Command{
 			Kind: fsm.KindTransact, Lease: fsm.Lease{ID: e.Lease},
 			Conditions: []fsm.Condition{unchanged(v, e.Name)},
 			Steps: []fsm.Command{

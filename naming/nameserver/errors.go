@@ -27,9 +27,6 @@ func unknownName(name string) error {
 }
 
 func forgotten(v *fsm.View, revision uint64) error {
-	if v.Format() == 0 {
-		return errcode.HistoryCompacted.New("it begins when all nodes run a version that knows it")
-	}
 	return errcode.HistoryCompacted.New("it begins after revision %d, want %d", v.Oldest(), revision)
 }
 

@@ -103,7 +103,6 @@ func TestEventServersOfAllNodes(t *testing.T) {
 func TestRedirect(t *testing.T) {
 	t.Parallel()
 	s := newSubjectWith(ServerOptions{URI: ownURI, Events: ownEventsURI})
-	s.store.Latest(t)
 	s.store.Do(t, fsm.Command{Kind: fsm.KindPutTopic, Name: protocol.ReplicatedPrefix + "bank"})
 	finance := []any{"finance"}
 	checkSteps(t, s, []step{

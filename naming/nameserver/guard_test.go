@@ -16,7 +16,6 @@ func TestRights(t *testing.T) {
 	all := namingtest.Guard{"register:*", "lock:*", "register:bank", "register:other", "lock:job", "lookup:bank"}
 	may := slices.Clone(all)
 	s := newSubjectWith(ServerOptions{URI: ownURI, Guard: &may})
-	s.store.Latest(t)
 	refused := func(want, method string, args ...any) {
 		t.Helper()
 		if _, err := s.call(t, method, args...); !errors.Is(err, python.PermissionError) || !strings.Contains(err.Error(), want) {
@@ -65,7 +64,6 @@ func TestActiveMarksGoWithTheGroup(t *testing.T) {
 	t.Parallel()
 	may := namingtest.Guard{"register:bank"}
 	s := newSubjectWith(ServerOptions{URI: ownURI, Guard: &may})
-	s.store.Latest(t)
 	lease := s.must(t, "grant", 10.0).(string)
 	s.must(t, "lock", "$active.bank@1", lease)
 	for _, lock := range []string{"$active.other@1", "$active.bank", "bank@1"} {
@@ -89,7 +87,6 @@ func TestActiveMarksGoWithTheGroup(t *testing.T) {
 func TestRulesUnknown(t *testing.T) {
 	t.Parallel()
 	s := newSubjectWith(ServerOptions{URI: ownURI, Guard: &namingtest.GuardWithoutRules{}})
-	s.store.Latest(t)
 	for method, args := range map[string][]any{
 		"list": {}, "yplookup": {[]any{"a"}}, "changes": {0}, "list_at": {1}, "groups": {}, "locks": {}, "rules": {},
 	} {

@@ -4,13 +4,11 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"errors"
 	"slices"
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/errcode"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
@@ -123,8 +121,6 @@ func (s *Server) timeLeft(ctx context.Context, args []any) (any, error) {
 	ctx, cancel := withStoreTimeout(ctx)
 	defer cancel()
 	switch left, err := s.store.TimeLeft(ctx, id); {
-	case errors.Is(err, errors.ErrUnsupported):
-		return nil, errcode.UpgradeRequired.New("the time left of a lease")
 	case err != nil:
 		return nil, unavailable(err)
 	case left == 0:

@@ -13,7 +13,6 @@ import (
 func TestLeaseMethods(t *testing.T) {
 	t.Parallel()
 	s := newSubject()
-	s.store.Latest(t)
 	id, ok := s.must(t, "grant", int64(10)).(string)
 	if !ok || id == "" {
 		t.Fatalf("grant: got %v, want an id", id)

@@ -9,7 +9,6 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/errcode"
-	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/versions"
 )
 
 // maxClaimBytes limits the id of a claim.
@@ -58,9 +57,6 @@ func (s *Server) lock(ctx context.Context, args []any) (any, error) {
 	}
 	if c.Claim != "" {
 		c.Kind = fsm.KindClaimLock
-		if v.Format() < c.Kind.Format() {
-			return nil, errcode.UpgradeRequired.New("update all nodes%s", versions.EndHold)
-		}
 	}
 	if isClaimedByOther(v, &c) {
 		began := time.Now()

@@ -12,7 +12,6 @@ import (
 func TestLockMethods(t *testing.T) {
 	t.Parallel()
 	s := newSubject()
-	s.store.Latest(t)
 	s.must(t, "grant", 10, "l")
 	s.must(t, "grant", 10, "m")
 	fence := s.must(t, "lock", "x", "l", "here")
@@ -62,7 +61,6 @@ func TestLockMethods(t *testing.T) {
 func TestLockIsNeverLeftBehind(t *testing.T) {
 	t.Parallel()
 	s := newSubject()
-	s.store.Latest(t)
 	s.must(t, "grant", 10, "l")
 	s.must(t, "grant", 10, "m")
 	for range 200 {

@@ -12,7 +12,7 @@ import (
 
 func TestLostNameIsAwaitedOnlyForAWhile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store := namingtest.NewStore(Prepare).Latest(t)
+		store := namingtest.NewStore(Prepare)
 		store.Do(t, fsm.Command{Kind: fsm.KindGrantLease, Lease: fsm.Lease{ID: "lease", TTL: time.Second}})
 		store.Do(t, withLease("lease", fsm.Command{Kind: fsm.KindJoin, Name: "solver", Member: fsm.Member{ID: "a", URI: "PYRO:solver@127.0.0.1:1"}}))
 		store.Do(t, fsm.Command{Kind: fsm.KindExpireLeases, Names: []string{"lease"}})

@@ -26,22 +26,16 @@ func unchanged(v *fsm.View, name string) fsm.Condition {
 	return fsm.Condition{Name: name, Revision: revisionOf(v, name)}
 }
 
-// commitIf commits a transaction that was planned on v.  It returns false if the plan is outdated.
-// A cluster of format 0 has no transactions, and gets the steps one by one.
-func (s *Server) commitIf(ctx context.Context, v *fsm.View, c fsm.Command) (done bool, err error) {
-	if v.Format() > 0 && len(c.Steps) > 0 {
-		r, err := s.commit(ctx, c)
-		if r.Code == fsm.LeaseEnded { // the name ended with its lease, so the plan is outdated
-			return false, nil
-		}
-		return r.Code == fsm.OK, err
+// commitIf commits a transaction that was planned on a view.  It returns false if the plan is outdated.
+func (s *Server) commitIf(ctx context.Context, c fsm.Command) (done bool, err error) {
+	if len(c.Steps) == 0 {
+		return true, nil
 	}
-	for _, step := range c.Steps {
-		if _, err := s.commit(ctx, withOrigin(&c, step)); err != nil {
-			return false, err
-		}
+	r, err := s.commit(ctx, c)
+	if r.Code == fsm.LeaseEnded { // the name ended with its lease, so the plan is outdated
+		return false, nil
 	}
-	return true, nil
+	return r.Code == fsm.OK, err
 }
 
 // revisionOf returns the revision of the last change of a name, for conditions, or 0 if it is not

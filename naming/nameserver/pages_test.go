@@ -25,7 +25,7 @@ const pagedNames = 1000
 // manyNames returns a store with the names n0000 and up.  Every second one has the tag "even".
 func manyNames(t *testing.T) (store *namingtest.Store, revision uint64) {
 	t.Helper()
-	store = namingtest.NewStore(nameserver.Prepare).Latest(t)
+	store = namingtest.NewStore(nameserver.Prepare)
 	for i := range pagedNames {
 		revision = store.Do(t, registerAs(fmt.Sprintf("n%04d", i), []string{"even", "odd"}[i%2])).Revision
 	}

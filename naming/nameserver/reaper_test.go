@@ -98,7 +98,7 @@ func TestDeadPythonServerLeaves(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				store, leader := newFakeStore().Latest(t), &namingtest.Leadership{}
+				store, leader := newFakeStore(), &namingtest.Leadership{}
 				leader.Store(true)
 				store.Do(t, fsm.Command{Kind: fsm.KindRegister, Name: tt.registers, URI: uri1, Tags: []string{"group:g"}})
 				store.Do(t, fsm.Command{Kind: fsm.KindRegister, Name: "g", URI: uri2, Tags: []string{"group:g"}})

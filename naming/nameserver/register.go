@@ -140,13 +140,10 @@ func (s *Server) registerStock(ctx context.Context, c *fsm.Command, names []fsm.
 			break
 		}
 		planned, joining := joinInsteadOfReplace(v, names)
-		next := withOrigin(c, registerCommand(c.Lease.ID, planned))
-		if v.Format() > 0 { // format 0 has no transactions
-			next = withOrigin(c, fsm.Command{Kind: fsm.KindTransact, Lease: c.Lease})
-			for _, r := range planned {
-				next.Conditions = append(next.Conditions, unchanged(v, r.Name))
-				next.Steps = append(next.Steps, registerStep(r))
-			}
+		next := withOrigin(c, fsm.Command{Kind: fsm.KindTransact, Lease: c.Lease})
+		for _, r := range planned {
+			next.Conditions = append(next.Conditions, unchanged(v, r.Name))
+			next.Steps = append(next.Steps, registerStep(r))
 		}
 		result, err := s.commit(ctx, next)
 		switch {
@@ -155,11 +152,9 @@ func (s *Server) registerStock(ctx context.Context, c *fsm.Command, names []fsm.
 		case result.Code == fsm.ConditionFailed:
 			conflict = true
 			continue
-		case result.Code != fsm.OK && v.Format() > 0: // the transaction did nothing: retry with the names before the refused one
+		case result.Code != fsm.OK: // the transaction did nothing: retry with the names before the refused one
 			refusal, names = &result, names[:result.Count]
 			continue
-		case result.Code != fsm.OK:
-			return result, nil
 		}
 		if len(joining) > 0 {
 			s.changeLog.record(ctx, "join instead of replace", slog.String("group", summary(joining)))

@@ -63,7 +63,7 @@ func (s *Server) removeStock(ctx context.Context, c *fsm.Command) (count int, er
 	var spared []string
 	for len(names) > 0 {
 		p := planRemoval(v, names, c.Kind != fsm.KindRemove)
-		done, err := s.commitIf(ctx, v, withOrigin(c, p.command))
+		done, err := s.commitIf(ctx, withOrigin(c, p.command))
 		if err != nil {
 			return count, err
 		}

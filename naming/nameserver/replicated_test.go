@@ -12,7 +12,6 @@ import (
 func TestReplicatedObject(t *testing.T) {
 	t.Parallel()
 	s := newSubject()
-	s.store.Latest(t)
 	s.store.Do(t, fsm.Command{Kind: fsm.KindPutNode, Node: fsm.Node{ID: "2", PyroAddress: "n2:9090"}})
 	s.store.Do(t, fsm.Command{Kind: fsm.KindPutTopic, Name: protocol.ReplicatedPrefix + "bank"})
 	here := "PYRO:bank@n1:9090"
@@ -38,7 +37,6 @@ func TestReplicatedObject(t *testing.T) {
 func TestReplicatedObjectByTag(t *testing.T) {
 	t.Parallel()
 	s := newSubject()
-	s.store.Latest(t)
 	s.store.Do(t, fsm.Command{Kind: fsm.KindPutTopic, Name: protocol.ReplicatedPrefix + "bank"})
 	finance := []any{"finance"}
 	want := dict{"bank": "PYRO:bank@n1:9090", "rates": uriA}

@@ -31,8 +31,7 @@ type Store interface {
 	Next(ctx context.Context, revision uint64) (*fsm.View, error)
 	// Renew renews leases, and returns the ids of those that have ended.
 	Renew(ctx context.Context, ids []string) (gone []string, err error)
-	// TimeLeft returns the remaining TTL of a lease, or 0 if it has ended.  The error is
-	// [errors.ErrUnsupported] if the leader is too old to tell.
+	// TimeLeft returns the remaining TTL of a lease, or 0 if it has ended.
 	TimeLeft(ctx context.Context, id string) (time.Duration, error)
 }
 

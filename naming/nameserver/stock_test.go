@@ -20,24 +20,19 @@ const uriC = "PYRO:c@h3:3"
 
 var inG = []any{"group:g"}
 
-// inBothFormats runs a test on a cluster without transactions, and on one of today.
-func inBothFormats(t *testing.T, test func(t *testing.T, s *subject, log *bytes.Buffer)) {
+// withChangeLog runs a test on a name server that logs every change.
+func withChangeLog(t *testing.T, test func(t *testing.T, s *subject, log *bytes.Buffer)) {
 	t.Parallel()
-	for _, format := range []uint8{0, fsm.Format} {
-		t.Run(fmt.Sprint("format ", format), func(t *testing.T) {
-			log := new(bytes.Buffer)
-			s := newSubjectWith(ServerOptions{URI: ownURI, Logger: slog.New(slog.NewTextHandler(log, nil))})
-			s.changeLog.bursts = map[string]*burst{"": {lines: -1000, timer: time.NewTimer(time.Hour)}} // a line for every change
-			s.store.Do(t, fsm.Command{Kind: fsm.KindSetFormat, Format: format})
-			test(t, s, log)
-		})
-	}
+	log := new(bytes.Buffer)
+	s := newSubjectWith(ServerOptions{URI: ownURI, Logger: slog.New(slog.NewTextHandler(log, nil))})
+	s.changeLog.bursts = map[string]*burst{"": {lines: -1000, timer: time.NewTimer(time.Hour)}}
+	test(t, s, log)
 }
 
 func TestStockRemoveSparesLiveMembers(t *testing.T) {
 	for name, selection := range map[string]python.Kwargs{"name": {"name": "g"}, "prefix": {"prefix": "g"}, "pattern": {"regex": "g.*"}} {
 		t.Run(name, func(t *testing.T) {
-			inBothFormats(t, func(t *testing.T, s *subject, log *bytes.Buffer) {
+			withChangeLog(t, func(t *testing.T, s *subject, log *bytes.Buffer) {
 				s.must(t, "register", "g", uriA, false, inG)
 				s.must(t, "register", "g", uriB, false, inG)
 				s.must(t, "register", "g.named", uriC, false, inG)
@@ -74,7 +69,6 @@ func TestStockRemoveKeepsStandbysWaiting(t *testing.T) {
 func TestStockRemoveOfManyNames(t *testing.T) {
 	t.Parallel()
 	s := newSubject()
-	s.store.Latest(t)
 	many := fsm.Command{Kind: fsm.KindRegisterAll}
 	for i := range 600 {
 		many.Registrations = append(many.Registrations, fsm.Registration{Name: fmt.Sprintf("n%01000d", i), URI: uriA})
@@ -89,7 +83,7 @@ func TestStockRemoveOfManyNames(t *testing.T) {
 }
 
 func TestStockRegisterJoins(t *testing.T) {
-	inBothFormats(t, func(t *testing.T, s *subject, log *bytes.Buffer) {
+	withChangeLog(t, func(t *testing.T, s *subject, log *bytes.Buffer) {
 		s.must(t, "register", "g", uriA, false, inG)
 		s.must(t, "register", "g", uriB)
 		checkSteps(t, s, []step{fails("register", python.NamingError, "name already registered: g", "g", uriC, true)})
@@ -138,7 +132,6 @@ func TestStockCallsRaceWithAJoin(t *testing.T) {
 		{call("join", uriB, "g", uriB), []string{uriA, uriB}},
 	} {
 		s := newSubject()
-		s.store.Latest(t)
 		s.must(t, "register", "g", uriC)
 		s.Server.store = &racingStore{Store: s.store}
 		checkSteps(t, s, []step{tt.call})
@@ -166,7 +159,6 @@ func TestStockRegisterYieldsToAnEqualOne(t *testing.T) {
 	t.Parallel()
 	for uri, racesLeft := range map[string]int{uriA: 9, uriB: 0} {
 		s := newSubject()
-		s.store.Latest(t)
 		store := &contendedStore{Store: s.store, races: 10}
 		s.Server.store = store
 		s.must(t, "register", "x", uri)
@@ -193,7 +185,7 @@ func TestSingleNameBecomesGroup(t *testing.T) {
 		"set_metadata": {call("set_metadata", nil, "g", []any{"group:g", "group:other", "x"}), []string{uriA}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inBothFormats(t, func(t *testing.T, s *subject, _ *bytes.Buffer) {
+			withChangeLog(t, func(t *testing.T, s *subject, _ *bytes.Buffer) {
 				s.must(t, "register", "g", uriA, false, []any{"x", "group:other"})
 				checkSteps(t, s, []step{tt.call})
 				namingtest.WantMembers(t, s.store, "g", tt.want...)
@@ -209,7 +201,6 @@ func TestSingleNameBecomesGroup(t *testing.T) {
 func TestConvertedNameKeepsItsLease(t *testing.T) {
 	t.Parallel()
 	s := newSubject()
-	s.store.Latest(t)
 	s.must(t, "grant", 10.0, "old")
 	s.must(t, "grant", 10.0, "new")
 	s.must(t, "register", "g", uriA, false, nil, "old")

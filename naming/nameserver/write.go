@@ -3,8 +3,6 @@ package nameserver
 import (
 	"cmp"
 	"context"
-	"strings"
-	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
@@ -40,12 +38,6 @@ func (s *Server) commit(ctx context.Context, c fsm.Command) (fsm.Result, error) 
 	ctx, cancel := withStoreTimeout(ctx)
 	defer cancel()
 	r, err := s.store.Apply(ctx, c)
-	if err != nil && strings.Contains(err.Error(), fsm.ErrUnknownCommand.Error()) {
-		// An older leader cannot decode c.  Forwarded errors arrive as text.
-		r, err = fsm.Result{Code: fsm.FormatNeeded}, nil
-	} else if err == nil && r.Code == fsm.FormatNeeded && s.awaitFormat(ctx, c.Kind.Format()) {
-		r, err = s.store.Apply(ctx, c)
-	}
 	if err != nil {
 		return fsm.Result{}, unavailable(err)
 	}
@@ -110,19 +102,4 @@ func withLease(lease string, c fsm.Command) fsm.Command {
 		return c
 	}
 	return fsm.Command{Kind: fsm.KindTransact, Lease: fsm.Lease{ID: lease}, Steps: []fsm.Command{c}}
-}
-
-// formatWindow bounds awaitFormat.
-const formatWindow = 500 * time.Millisecond
-
-// awaitFormat waits until the cluster has a log format.  The leader raises the format once all
-// nodes support it, which in a new cluster may be just after it starts serving.
-func (s *Server) awaitFormat(ctx context.Context, format uint8) bool {
-	ctx, cancel := context.WithTimeout(ctx, formatWindow)
-	defer cancel()
-	v, err := s.store.Next(ctx, 0)
-	for err == nil && v.Format() < format {
-		v, err = s.store.Next(ctx, v.Revision())
-	}
-	return err == nil
 }

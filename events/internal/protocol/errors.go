@@ -47,7 +47,7 @@ func Refusal(name string, r fsm.Result) error {
 	case fsm.Forgotten:
 		text = fmt.Sprintf("topic %s: the call was answered before, and the answer is forgotten", topic.Quote(name))
 	case fsm.FormatNeeded:
-		text = "durable topics need the present version on all nodes: update them" + versions.EndHold
+		text = "this needs the present version on all nodes: update them" + versions.EndHold
 	default:
 		text = fmt.Sprintf("topic %s: refused with code %d", topic.Quote(name), r.Code)
 	}

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/varint"
-	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/versions"
 )
 
 const (
@@ -17,9 +16,6 @@ const (
 	// maxMilliseconds keeps the times of a hold within a time.Duration.
 	maxMilliseconds = 1 << 40
 )
-
-// NeedsUpgrade says why a cluster refuses to extend or retry events.
-const NeedsUpgrade = "extending and retrying events needs release 0.5 or later on all nodes: upgrade them" + versions.EndHold
 
 // Hold is an event that a subscriber's program works on.
 type Hold struct {

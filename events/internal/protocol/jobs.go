@@ -5,7 +5,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/topicrules"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/varint"
@@ -17,16 +16,6 @@ const (
 	// MaxErrorBytes bounds the error in a dead letter.
 	MaxErrorBytes = 8 << 10
 )
-
-// JobsNeedUpgrade says why a cluster refuses to delay, reject or requeue jobs.
-const JobsNeedUpgrade = topicrules.DelaysNeedUpgrade
-
-// JobsRefusal returns the exception with [JobsNeedUpgrade].
-func JobsRefusal() error {
-	e := python.ValueError.New("%s", JobsNeedUpgrade)
-	e.Attributes = map[string]any{CodeAttribute: int64(fsm.FormatNeeded)}
-	return e
-}
 
 // AppendDelays encodes the delays of store_events, as one uvarint of nanoseconds for each event. The
 // result is never nil, which Python would see as None.

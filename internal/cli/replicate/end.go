@@ -97,7 +97,7 @@ func isOfPackage(e *env.Env, cmd *cobra.Command, name string) (bool, error) {
 	if err := json.Unmarshal([]byte(text), &status); err != nil {
 		return false, fmt.Errorf("status: %w", err)
 	}
-	if status.OfPackage == nil || !*status.OfPackage {
+	if !status.OfPackage {
 		return false, nil
 	}
 	if _, err := readState(e, cmd, name); errors.Is(err, python.PermissionError) {

@@ -23,8 +23,7 @@ const module = "github.com/pyro-cluster/pyro-cluster"
 // lacks the commit.  Any other reason for its absence is a failure.
 func lastRelease(t *testing.T) string {
 	t.Helper()
-	all := released.All()
-	commit := all[len(all)-1].Commit
+	commit := released.Last().Commit
 	if exec.Command("git", "-C", e2e.Path("."), "cat-file", "-e", commit+"^{commit}").Run() == nil {
 		return commit
 	}

@@ -2,7 +2,6 @@ package chaos
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -42,12 +41,7 @@ func TestPreviousFormat(t *testing.T) {
 		return err == nil && len(nodes) == 3 && !slices.ContainsFunc(nodes, func(n naming.NodeInfo) bool { return n.Role == "nonvoter" })
 	})
 	const rules = "rules: [{who: anyone, may: all}]" // a document, which needs format 3
-	var err error
-	eventually(t, "the new format", func() bool {
-		err = ns.SetRules(ctx, rules, 0)
-		return !errors.Is(err, naming.ErrOldNodes)
-	})
-	if err != nil {
+	if err := ns.SetRules(ctx, rules, 0); err != nil {
 		t.Fatalf("set the rules: %v", err)
 	}
 	for _, address := range c.Addresses() {

@@ -9,9 +9,7 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -19,32 +17,22 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster/backups"
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/versions"
-	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/spawn"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e/releases"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e/workload"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// firstRelease speaks an older node protocol.
-const firstRelease = "0.1"
-
+// TestUpgradeRolling upgrades three nodes of the last release one after the other, with --hold-format,
+// while clients register names and append events, and one holds a lock.  Nodes of both versions lead,
+// send each other snapshots and events, and have the same state.  All go back, and are upgraded for good.
 func TestUpgradeRolling(t *testing.T) {
-	for _, release := range releases.All()[1:] { // The first release has a test of its own.
-		t.Run(release.Commit, func(t *testing.T) { rollingUpgrade(t, release.Commit, release.LogFormat) })
-	}
-}
-
-// rollingUpgrade upgrades three nodes one after the other, while clients register
-// names and append events, and one holds a lock.  Nodes of both versions lead, send each other
-// snapshots and events, and have the same state.  A node can go back until the last one is upgraded,
-// and also afterwards if the release has the same log format.
-func rollingUpgrade(t *testing.T, commit string, oldFormat uint8) {
-	old, present := releases.Program(t, commit), e2e.Program(t)
+	release := releases.Last()
+	old, present, oldFormat := releases.Program(t, release.Commit), e2e.Program(t), release.LogFormat
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
-	u := startUpgrade(t, old, present)
+	u := &upgrade{holding: present}
+	u.start(t, old, t.TempDir())
 	published := newNumberedEvents(ctx, t, u.Addresses())
 	lock, err := u.ns.Lock(ctx, "held", naming.LockOptions{TTL: time.Hour})
 	if err != nil {
@@ -102,16 +90,21 @@ func rollingUpgrade(t *testing.T, commit string, oldFormat uint8) {
 	t.Log("all nodes are new")
 	u.stop(t, last)
 	u.launch(ctx, t, last, present)
+	mustWork(oldFormat)
+	t.Log("all nodes go back")
+	for i := range u.Size() {
+		u.stop(t, i)
+		u.launch(ctx, t, i, old)
+		mustWork(oldFormat)
+	}
+	t.Log("all nodes are upgraded without the hold")
+	u.holding = ""
+	for i := range u.Size() {
+		u.stop(t, i)
+		u.launch(ctx, t, i, present)
+	}
 	eventually(t, "the new format", func() bool { return u.format(ctx, t) == fsm.Format })
 	mustWork(fsm.Format)
-	if oldFormat == fsm.Format {
-		t.Log("all nodes go back, since the format is the same")
-		for i := range last + 1 {
-			u.stop(t, i)
-			u.launch(ctx, t, i, old)
-			mustWork(oldFormat)
-		}
-	}
 	stopWriting()
 	writers.Wait()
 	u.ledger.Check(t, at(u.Addresses()...))
@@ -120,83 +113,6 @@ func rollingUpgrade(t *testing.T, commit string, oldFormat uint8) {
 		t.Errorf("the lock: got %+v, %v, want fencing token %d", holder, err, lock.Fence)
 	}
 	workload.CheckStates(t, at(u.Addresses()...))
-}
-
-// TestUpgradeFromFirstRelease tries a rolling upgrade, which these nodes cannot do.  The new node and
-// the status say what to do instead, and that loses nothing.
-func TestUpgradeFromFirstRelease(t *testing.T) {
-	old, present := releases.Program(t, firstRelease), e2e.Program(t)
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
-	defer cancel()
-	u := startUpgrade(t, old, present)
-	write := func() {
-		writing, stop := context.WithCancel(ctx)
-		var writer sync.WaitGroup
-		client := u.ledger.Answers()
-		writer.Go(func() { u.ledger.Run(writing, t, client, u.Addresses()) })
-		u.ledger.AwaitUntil(ctx, 101)
-		stop()
-		writer.Wait()
-	}
-	write()
-
-	u.stop(t, 0)
-	u.Program = present
-	if err := u.Launch(0); err != nil {
-		t.Fatal(err)
-	}
-	eventually(t, "the advice in the log", func() bool {
-		log, _ := os.ReadFile(filepath.Join(u.Logs, "node1.log"))
-		return strings.Contains(string(log), versions.OlderProtocol)
-	})
-	for _, nodes := range []string{u.Addresses()[0], strings.Join(u.Addresses(), ",")} {
-		out, err := exec.CommandContext(ctx, present, "cluster", "status", "--ns", nodes).CombinedOutput()
-		t.Logf("status at %s:\n%s", nodes, out)
-		text := strings.ToLower(string(out))
-		if err == nil || !strings.Contains(text, "older protocol") || !strings.Contains(text, "stop all nodes") ||
-			strings.Contains(text, "recover") || strings.Contains(text, "cluster remove") {
-			t.Errorf("status at %s: got %v, want a failure with the advice to stop all nodes, and no other", nodes, err)
-		}
-	}
-	write() // the old nodes still have a quorum
-
-	for i := range u.Size() {
-		u.stop(t, i)
-	}
-	for i := range u.Size() {
-		if err := u.Launch(i); err != nil {
-			t.Fatal(err)
-		}
-	}
-	for i := range u.Size() {
-		if err := u.AwaitReady(ctx, i); err != nil {
-			t.Fatal(err)
-		}
-	}
-	eventually(t, "the new format", func() bool { return u.format(ctx, t) == fsm.Format })
-	u.ledger.Check(t, at(u.Addresses()...))
-	workload.CheckStates(t, at(u.Addresses()...))
-}
-
-// startUpgrade starts three nodes of an old program.
-func startUpgrade(t *testing.T, old, present string) *upgrade {
-	t.Helper()
-	c := chooseStores(t, &spawn.Cluster{Program: old, Dir: t.TempDir()}, newSeed())
-	storeFlags := c.NodeFlags
-	c.NodeFlags = func(i int) []string {
-		if c.Program != present {
-			return nil // a release must read whichever store it finds
-		}
-		return storeFlags(i)
-	}
-	u := &upgrade{
-		Cluster: start(t, c),
-		present: present,
-		ledger:  workload.NewLedger(),
-	}
-	u.ns = connect(t, u.Addresses())
-	t.Cleanup(func() { u.ns.Close() })
-	return u
 }
 
 // format returns the log format of the cluster, which only a backup with events keeps.

@@ -23,18 +23,13 @@ import (
 
 const shopPackage = "internal/e2e/chaos/testdata/shop"
 
-// TestUpgradeGoReplicas takes the replicas of an object from each release to today's code and back,
+// TestUpgradeGoReplicas takes the replicas of an object from the last release to today's code and back,
 // one at a time and on the same ports.  After each step every earlier call is retried.
 func TestUpgradeGoReplicas(t *testing.T) {
 	present := e2e.Build(t, shopPackage)
-	for _, commit := range releases.Commits()[1:] { // The first release has no replicas.
-		t.Run(commit, func(t *testing.T) {
-			t.Parallel()
-			old := buildShopAt(t, commit)
-			for _, mode := range []string{"active", "primary"} {
-				t.Run(mode, func(t *testing.T) { upgradeAndRollBackShop(t, mode, old, present) })
-			}
-		})
+	old := buildShopAt(t, releases.Last().Commit)
+	for _, mode := range []string{"active", "primary"} {
+		t.Run(mode, func(t *testing.T) { upgradeAndRollBackShop(t, mode, old, present) })
 	}
 }
 

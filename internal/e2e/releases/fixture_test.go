@@ -46,27 +46,37 @@ func forEachRelease(t *testing.T, section string, test func(*fixture)) {
 	must(t, err)
 	tested := 0
 	for _, file := range files {
-		text, err := os.ReadFile(file)
-		must(t, err)
-		f := &fixture{}
-		if must(t, json.Unmarshal(text, &f.answers)); f.answers[section] == nil {
+		release := strings.TrimSuffix(file, ".json")
+		if answersOf(t, release)[section] == nil {
 			continue // the release did not have that yet
 		}
 		tested++
-		release := strings.TrimSuffix(file, ".json")
 		t.Run(filepath.Base(release), func(t *testing.T) {
 			t.Parallel()
-			f.T, f.dir = t, t.TempDir()
-			f.env = []string{"XDG_CONFIG_HOME=" + f.path("config")}
-			if out, err := exec.Command("tar", "-xzf", release+".tar.gz", "-C", f.dir).CombinedOutput(); err != nil {
-				t.Fatalf("unpack: %v\n%s", err, out)
-			}
-			test(f)
+			test(unpack(t, release))
 		})
 	}
 	if tested == 0 {
 		t.Fatalf("no fixture has the section %q", section)
 	}
+}
+
+// answersOf reads what a release has printed.  release is the path of its fixture, without the extension.
+func answersOf(t *testing.T, release string) (answers map[string][]answer) {
+	text, err := os.ReadFile(release + ".json")
+	must(t, err)
+	must(t, json.Unmarshal(text, &answers))
+	return answers
+}
+
+// unpack returns a fresh copy of a release's fixture.
+func unpack(t *testing.T, release string) *fixture {
+	f := &fixture{T: t, dir: t.TempDir(), answers: answersOf(t, release)}
+	f.env = []string{"XDG_CONFIG_HOME=" + f.path("config")}
+	if out, err := exec.Command("tar", "-xzf", release+".tar.gz", "-C", f.dir).CombinedOutput(); err != nil {
+		t.Fatalf("unpack: %v\n%s", err, out)
+	}
+	return f
 }
 
 func must(t *testing.T, err error) {

@@ -38,11 +38,8 @@ func All() []Release {
 	return all
 }
 
-// Commits returns the commits of [All].
-func Commits() []string {
-	var commits []string
-	for _, r := range All() {
-		commits = append(commits, r.Commit)
-	}
-	return commits
+// Last returns the latest release.
+func Last() Release {
+	all := All()
+	return all[len(all)-1]
 }

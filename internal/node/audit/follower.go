@@ -58,8 +58,10 @@ func (l *Log) enter(cluster string, next *fsm.Change) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	isOtherCluster := l.cluster != "" && l.cluster != cluster
-	// Only the time tells if the lines name no cluster, as those of release 0.7, or if the data
-	// directory was put back from a copy.  A wrong clock can thus record a change twice.
+	// Only the time tells if the data directory was put back from a copy.  A wrong clock can thus
+	// record a change twice.
+	//
+	// Stored data: the same goes for the lines of releases up to 0.7, which name no cluster.
 	reusesRevision := next.Revision <= l.revision && time.Unix(0, next.Time).After(l.lastWritten)
 	if isOtherCluster || reusesRevision {
 		l.revision = max(next.Revision, 1) - 1

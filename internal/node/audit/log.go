@@ -42,7 +42,9 @@ type Record struct {
 	Count     int    `json:"count,omitempty"` // number of events that were dropped
 	// Revision is the latest registry revision that the log has recorded.
 	Revision uint64 `json:"revision"`
-	// Cluster is the id of the cluster that Revision belongs to.  Releases up to 0.7 omit it.
+	// Cluster is the id of the cluster that Revision belongs to.
+	//
+	// Stored data: lines of releases up to 0.7 lack it.
 	Cluster string `json:"cluster,omitempty"`
 }
 

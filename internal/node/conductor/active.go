@@ -174,8 +174,6 @@ func (c *active) answer(ctx context.Context, q *leaderRequest) ([]byte, error) {
 	ctx, cancel := c.whileRunning(ctx)
 	defer cancel()
 	switch q.kind {
-	case requestReply:
-		return c.answerTo(ctx, q.number)
 	case requestCall:
 		return c.submit(ctx, q)
 	case requestRead:

@@ -11,8 +11,7 @@ import (
 
 // A call is skipped in two steps.  First the members stop before it, and those that have received
 // it are resynced.  Once its skip record is committed, so that all later leaders agree, its client
-// gets the verdict and the members continue.  The record ends with that verdict, which older nodes
-// ignore.
+// gets the verdict and the members continue.  The record ends with that verdict.
 
 // errPoison is deliberately not a CommunicationError, which clients would retry.
 var errPoison = python.PyroError.New("the call ended each server that ran it")
@@ -183,7 +182,7 @@ func (c *active) takeSkipLocked(record []byte) error {
 	if verdict, err := pipeline.ParseReply(slices.Clone(d.Rest())); err == nil {
 		left.verdict = verdict
 	} else if left.verdict == nil {
-		left.err = errPoison // the only reason for which older nodes drop a call
+		left.err = errPoison // Stored data: an old record has no verdict, and had no other reason
 	}
 	if c.begun > 0 {
 		c.log.Warn("conductor: call skipped", "object", c.object, "method", left.method)
@@ -192,6 +191,6 @@ func (c *active) takeSkipLocked(record []byte) error {
 	c.settleLocked(left, left.verdict)
 	left.verdict = nil
 	c.undoLocked(left)
-	c.saver.requestLocked() // nodes of an older version may not honor the record
+	c.saver.requestLocked() // a checkpoint lets the log forget the call
 	return nil
 }

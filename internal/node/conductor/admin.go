@@ -17,9 +17,6 @@ func (s *Service) runAdminWith(ctx context.Context, action string, kind requestK
 	if name, _, _, err = s.objectFor(ctx, action, arg); err != nil {
 		return "", nil, err
 	}
-	if err := s.awaitExtended(ctx, "this command"); err != nil {
-		return "", nil, err
-	}
 	if answer, err = s.commandWith(ctx, kind, name, o); errors.Is(err, errEnded) {
 		err = unknownObject(name)
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
 )
 
-// appender appends the calls of one node to the log of one object.  Calls that arrive while a
+// appender appends the calls in active mode to the log of one object.  Calls that arrive while a
 // command is in flight share the next one (group commit), and so one disk write and one round trip.
 type appender struct {
 	ctx     context.Context // bounds the commands

@@ -15,10 +15,7 @@ import (
 // incremental backup.  Both are bytes that the nodes never read, and their concatenation is the state.
 // They stay in the log.  An engine has only their positions in memory.
 
-// chainFormat is the log format from which all nodes know chains.
-const chainFormat = 6
-
-// The records of a chain.  Their kinds are above those that earlier versions skip.
+// The records of a chain.
 const (
 	// recordChunk has an id, and a part of the snapshot or delta with that id.  It has no effect until a
 	// checkpoint or a recordDelta refers to it.

@@ -12,7 +12,7 @@ import (
 )
 
 // The protocol of chains between the leader and a server of the Python package.  It uses only the two
-// state methods, since nodes of earlier releases would let clients call any other.
+// state methods, which are the ones that clients cannot call.
 //
 //	pc_get_state()                        with annotationDelta: (delta, is a snapshot, sizes), or a plain state
 //	pc_get_state("snapshot", head)        freezes the committed state for this connection, and returns its mark
@@ -28,8 +28,7 @@ import (
 // committed state until a head confirms them.  Sizes are the three numbers of [stateSizes],
 // which a setter follows with the server's notes, and with whether its state needs a commit.
 
-// annotationDelta has the id for the next delta, and the head if there is one.  Servers of earlier releases
-// ignore it.
+// annotationDelta has the id for the next delta, and the head if there is one.
 const annotationDelta = "PCTB"
 
 // stateSizes are the sizes, in bytes, that a member reports for an object with tables.

@@ -327,7 +327,7 @@ type statePartReply struct {
 func TestStateInParts(t *testing.T) {
 	withScrolls(t, "p q", func(w *scrolls) {
 		w.expect(w.client, scrollBytes+1, "add", 1)
-		w.expectError(w.admin, "upgrade this client", "state", "scroll")
+		w.expectError(w.admin, "can only be read in parts", "state", "scroll")
 		var first statePartReply
 		w.must("state", &first, "scroll", true)
 		var parts [][]byte

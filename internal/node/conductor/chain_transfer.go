@@ -10,7 +10,6 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/varint"
-	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/versions"
 )
 
 // A state with tables may not fit into a message, or into a node's memory.  So clients read and write it
@@ -18,8 +17,8 @@ import (
 
 // describeChain is the result of [Service.callState] for a state with tables.
 func (s *Service) describeChain(name string, encoded []byte, lastError string, inParts bool) (any, error) {
-	if !inParts { // an older client would mistake the result for an empty state
-		return nil, python.ValueError.New("the state of %s has tables, and is read in parts: upgrade this client", name)
+	if !inParts { // the client would mistake the result for an empty state
+		return nil, python.ValueError.New("the state of %s has tables, and can only be read in parts", name)
 	}
 	c, err := parseChain(encoded)
 	if err != nil {
@@ -84,12 +83,10 @@ func parseUpload(arg any) (*upload, error) {
 // chainObjectFor is like [Service.objectFor], but also checks that the object can hold a state with
 // tables.
 func (s *Service) chainObjectFor(ctx context.Context, arg any) (string, error) {
-	name, view, d, err := s.objectFor(ctx, registerAction, arg)
+	name, _, d, err := s.objectFor(ctx, registerAction, arg)
 	switch {
 	case err != nil:
 		return "", err
-	case view.Format() < chainFormat:
-		return "", python.PyroError.New("a state with tables needs log format %d: upgrade all nodes first%s", chainFormat, versions.EndHold)
 	case !d.hasPackageMethods() || d.mode() != ModePrimary:
 		return "", python.ValueError.New("a state with tables is for an object of pc.serve in primary mode, which %s is not", name)
 	}

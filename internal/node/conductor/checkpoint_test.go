@@ -15,7 +15,7 @@ func TestCheckpointRoundTrip(t *testing.T) {
 		kind    recordKind
 	}{
 		"no table":       {nil, recordState},
-		"an empty table": {newResults(), recordState}, // which nodes of log format 3 have to read
+		"an empty table": {newResults(), recordState},
 		"a large table":  {keyed, recordKeyedState},
 	} {
 		state := &savedState{through: 9, state: plainState(bytes.Repeat([]byte("state"), maxRecordBytes/3)), results: row.results}

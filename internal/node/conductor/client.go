@@ -15,15 +15,11 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/errcode"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/servedcall"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/admission"
-	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/deadline"
 )
 
 // connectTimeout is shorter than a daemon's handshake timeout, so that the client learns why the
 // connection failed.
 const connectTimeout = 5 * time.Second
-
-// switchTimeout is how long a call is retried while the object changes its mode.
-const switchTimeout = 2 * time.Minute
 
 // annotationCaller names the client of a request.  It is appended, and so overrides a forged one.
 const annotationCaller = "PCWH"
@@ -58,7 +54,7 @@ func (s *Service) Forward(others forwardFunc) forwardFunc {
 }
 
 func (s *Service) forward(ctx context.Context, v *core.Visitor, t *fsm.Topic, keys *keyPool) (core.Forwarder, error) {
-	c := &client{service: s, visitor: v, calls: s.appenderTo(v.Object), keys: keys, object: v.Object}
+	c := &client{service: s, visitor: v, keys: keys, object: v.Object}
 	_, isPackage := core.RequestAnnotation(ctx, annotationPacked)
 	c.seeksLeader = isPackage && !s.opts.SpreadClients
 	if s.opts.Caller != nil {
@@ -82,7 +78,7 @@ func (s *Service) forward(ctx context.Context, v *core.Visitor, t *fsm.Topic, ke
 		s.watchInterface(c)
 	}
 	core.AnnotateReply(ctx, "PCNS", nil) // all clients share the object, so they may share connections
-	v.Describe(c.definition.announce(c.offered, s.cluster.LocalView().Format()))
+	v.Describe(c.definition.announce(c.offered))
 	s.clients.Add(1)
 	return c, nil
 }
@@ -95,7 +91,6 @@ func (s *Service) HasClients() bool { return s.clients.Load() > 0 }
 type client struct {
 	service    *Service
 	visitor    *core.Visitor
-	calls      *appender
 	keys       *keyPool
 	object     string
 	caller     []byte // data of annotationCaller
@@ -223,65 +218,28 @@ func (c *client) isReserved(method string) bool {
 	return method == c.definition.Set || returnsPickle
 }
 
-// change runs a call that may change the object, at most once, in the object's current mode.
+// change has the leader run a call that may change the object, at most once.  It also waits for one-way
+// calls, which keeps the client's calls in order and slows down a flood.
 func (c *client) change(ctx context.Context, message []byte, oneway bool) ([]byte, error) {
-	limit := c.service.callLimit(c.definition.mode())
-	if len(message) > limit {
+	if limit := callLimit(c.definition.mode()); len(message) > limit {
 		return nil, errTooLarge(len(message), limit)
 	}
-	extended := c.service.isExtended()
-	if extended {
-		request, err := pipeline.ParseRequest(message)
-		if err != nil {
-			return nil, notRun(python.ProtocolError.New("%v", err))
-		}
-		if _, keyed, err := keyOf(request); err != nil {
-			return nil, notRun(python.ExceptionOf(err))
-		} else if !keyed {
-			key := c.keys.take()
-			defer c.keys.giveBack(key)
-			if message, err = withKey(message, key); err != nil {
-				return nil, err
-			}
-		}
+	request, err := pipeline.ParseRequest(message)
+	if err != nil {
+		return nil, notRun(python.ProtocolError.New("%v", err))
 	}
-	for began, again := time.Now(), false; ; again = true {
-		answer, err := c.submit(ctx, message, oneway, extended)
-		if again && err == admission.ErrOverloaded {
-			err = errRetryShed
-		}
-		if !errors.Is(err, errOtherMode) || time.Since(began) > switchTimeout || !deadline.Sleep(ctx, pollInterval) {
-			return answer, err
-		}
-		view, err := c.service.cluster.View(ctx)
-		if err == nil {
-			err = c.refresh(view)
-		}
-		if err != nil {
+	_, keyed, err := keyOf(request)
+	if err != nil {
+		return nil, notRun(python.ExceptionOf(err))
+	}
+	if !keyed {
+		key := c.keys.take()
+		defer c.keys.giveBack(key)
+		if message, err = withKey(message, key); err != nil {
 			return nil, err
 		}
 	}
-}
-
-// submit sends a call to the leader.  It also waits for one-way calls, which keeps the client's calls
-// in order and slows down a flood.  In active mode, a leader of an earlier release expects this node
-// to append the call.
-func (c *client) submit(ctx context.Context, message []byte, oneway, keyed bool) ([]byte, error) {
-	if keyed {
-		answer, err := c.callLeader(ctx, leaderRequest{kind: requestCall, request: message, oneway: oneway})
-		if !errors.Is(err, errOtherMode) || c.definition.mode() == ModePrimary {
-			return answer, err
-		}
-	}
-	record, err := callRecord(message, c.service.cluster.LocalView().Format())
-	if err != nil {
-		return nil, err
-	}
-	number, err := c.calls.append(ctx, record)
-	if err != nil || oneway {
-		return nil, err
-	}
-	return c.callLeader(ctx, leaderRequest{kind: requestReply, number: number})
+	return c.callLeader(ctx, leaderRequest{kind: requestCall, request: message, oneway: oneway})
 }
 
 // callLeader sends the leader a request about the object.  It fails if the object has ended.

@@ -6,10 +6,6 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-// commitPartsFormat is the log format from which all nodes know [recordCommitPart].  Below it, a commit
-// that does not fit into a record is written as a checkpoint, which has the whole reply cache.
-const commitPartsFormat = 9
-
 // recordCommitPart is a part of a [recordCommit] that does not fit into one record.  It has the term of its
 // engine, its offset in the commit, the size of the commit, and its bytes.  The commit takes effect with
 // its last part.

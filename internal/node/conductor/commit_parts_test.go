@@ -27,8 +27,8 @@ func (c *catalog) SetState(state []byte)     { c.count.Store(int64(len(state) - 
 // catalogs is the object "catalog" in primary mode.
 type catalogs struct{ *testbed }
 
-func withCatalog(t *testing.T, format uint8, f func(w catalogs)) {
-	inTestbedOfFormat(t, format, func(base *testbed) {
+func withCatalog(t *testing.T, f func(w catalogs)) {
+	inTestbed(t, func(base *testbed) {
 		w := catalogs{base}
 		daemon, err := core.NewDaemon(w.listen("p"), core.DaemonOptions{})
 		w.check(err)
@@ -64,7 +64,7 @@ func (w catalogs) change(n, padding int) {
 }
 
 func TestLargeStateIsWrittenWithoutOldReplies(t *testing.T) {
-	withCatalog(t, fsm.Format, func(w catalogs) {
+	withCatalog(t, func(w catalogs) {
 		const oldClients, replyBytes, writes = 2, 512 << 10, 24
 		for n := range oldClients {
 			w.change(n+1, replyBytes)
@@ -108,7 +108,7 @@ func TestRepliesOfLargeCommitsSurvive(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withCatalog(t, fsm.Format, func(w catalogs) {
+			withCatalog(t, func(w catalogs) {
 				w.change(1, maxRecordBytes)
 				w.change(2, 0)
 				event(w)
@@ -124,7 +124,7 @@ func TestRepliesOfLargeCommitsSurvive(t *testing.T) {
 func TestLeaderDiesDuringLargeCommit(t *testing.T) {
 	for name, written := range map[string]int64{"first part": 1, "second part": 2, "last part": 3} {
 		t.Run(name, func(t *testing.T) {
-			withCatalog(t, fsm.Format, func(w catalogs) {
+			withCatalog(t, func(w catalogs) {
 				w.change(1, 0)
 				var parts atomic.Int64
 				w.intercept.Store(new(func(c fsm.Command, apply func() (fsm.Result, error)) (fsm.Result, error) {
@@ -146,17 +146,4 @@ func TestLeaderDiesDuringLargeCommit(t *testing.T) {
 			})
 		})
 	}
-}
-
-func TestCommitPartsWaitForTheirFormat(t *testing.T) {
-	withCatalog(t, commitPartsFormat-1, func(w catalogs) {
-		w.change(1, 0)
-		for e, err := range w.nodes["a"].service.eventsOf(w.Context(), "catalog", 0) {
-			if w.check(err); recordKind(e.Data[0]) > recordChainState {
-				t.Errorf("event %d is of kind %d, which release 0.7 cannot read", e.Number, e.Data[0])
-			}
-		}
-		w.elect("b")
-		w.change(1, 0)
-	})
 }

@@ -32,11 +32,6 @@ func (s *Service) callReplicate(ctx context.Context, args []any) (any, error) {
 			return nil, err
 		}
 	}
-	if d.mode() != ModeActive || d.Group+d.From != "" || d.isOnlyMode() {
-		if err := s.awaitExtended(ctx, "primary mode, --group or --from"); err != nil {
-			return nil, err
-		}
-	}
 	absent, err := s.try(ctx, name, &d)
 	if err != nil {
 		return nil, python.ValueError.New("%v", err)
@@ -49,11 +44,6 @@ func (s *Service) callReplicate(ctx context.Context, args []any) (any, error) {
 		return nil, python.ValueError.New("%v", err)
 	}
 	_, existed := view.Topic(topicOf(name))
-	if !existed && view.Format() < extendedFormat {
-		if err := s.checkFirstStates(ctx, name, &d); err != nil {
-			return nil, python.ValueError.New("%v", err)
-		}
-	}
 	if existed && d.isOnlyMode() { // a switch waits for the members that are in sync now
 		status, err := s.statusOf(ctx, name)
 		if err != nil {
@@ -66,7 +56,7 @@ func (s *Service) callReplicate(ctx context.Context, args []any) (any, error) {
 		}
 	}
 	switch {
-	case existed && view.Format() >= extendedFormat:
+	case existed:
 		_, err = s.command(ctx, requestDefine, name, &d)
 	case d.isOnlyMode():
 		err = unknownObject(name)

@@ -1,7 +1,6 @@
 package conductor
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -150,13 +149,12 @@ func (d *desk) PcSetState(args ...any) (any, error) {
 type deskKind struct {
 	hasTables    bool
 	statePadding int
-	format       uint8 // the log format; 0 means the latest
 }
 
 var deskKinds = map[string]deskKind{
 	"plain":       {},
 	"parts":       {statePadding: maxRecordBytes + 1},
-	"checkpoints": {statePadding: maxRecordBytes + 1, format: commitPartsFormat - 1},
+	"checkpoints": {statePadding: compactBytes + 1},
 	"tables":      {hasTables: true},
 }
 
@@ -174,7 +172,7 @@ type office struct {
 }
 
 func withOffice(t *testing.T, kind deskKind, f func(w *office)) {
-	inTestbedOfFormat(t, cmp.Or(kind.format, fsm.Format), func(base *testbed) {
+	inTestbed(t, func(base *testbed) {
 		w := &office{tills: &tills{testbed: base}, deskKind: kind, desks: map[string]*desk{}}
 		w.client, w.admin = w.proxy("b", "desk"), w.proxy("b", ObjectID)
 		defer w.served.Wait()

@@ -3,7 +3,6 @@ package conductor
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strconv"
 	"time"
@@ -34,7 +33,7 @@ func (v *supervisor) end(ctx context.Context) error {
 }
 
 // errOnlyInFile refuses to end a pc.serve object without force, since the client has not saved the
-// state to a file.  Clients before release 0.6 send such requests.
+// state to a file.
 var errOnlyInFile = errors.New("servers of pc.serve do not create the object again from their memory")
 
 func notEnded(object string, why error) error {
@@ -145,38 +144,6 @@ func (s plainState) leaveWith(ctx context.Context, v *supervisor, m endpoint, te
 }
 
 var errSessionState = errors.New(`it does not keep the state for a new connection, as in the instance mode "session"`)
-
-// checkMembersKeep is the check of [supervisor.end] for a cluster whose leader may not know
-// requestEnd: a new connection to some member must find the state that the leader reads.
-func (s *Service) checkMembersKeep(ctx context.Context, object string, d *Definition) error {
-	get, err := pipeline.NewRequest(d.Get)
-	if err != nil {
-		return err
-	}
-	message, err := get.Message(object)
-	if err != nil {
-		return err
-	}
-	answer, err := s.callLeader(ctx, &leaderRequest{kind: requestRead, object: object, request: message})
-	if err != nil {
-		return err
-	}
-	state, err := pipeline.ParseReply(answer)
-	if err != nil {
-		return err
-	}
-	errs := forEachMember(d.endpointsIn(s.cluster.LocalView(), object), func(m endpoint) error {
-		own, err := s.stateAt(ctx, m.uri, d.Get)
-		if err == nil && !sameState(own, state) {
-			err = errSessionState
-		}
-		return err
-	})
-	if slices.Contains(errs, nil) {
-		return nil
-	}
-	return fmt.Errorf("%w (--force needs all nodes upgraded)", errors.Join(errs...))
-}
 
 // remove deletes an object and its state, and reports whether it existed.  Servers that joined with
 // a token are first removed from the group, since its name would lead clients to them.

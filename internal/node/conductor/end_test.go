@@ -87,7 +87,7 @@ func TestOnlyANewServerCreatesAnEndedObject(t *testing.T) {
 	})
 }
 
-// A node of an earlier release, or one that cannot reach the server, lets it join.
+// A node that cannot reach the server lets it join.
 func TestLeaderTakesNoStateOfAnEndedObject(t *testing.T) {
 	withOffice(t, deskKind{}, func(w *office) {
 		w.order("orders", 1, 0)

@@ -83,12 +83,5 @@ func (a *assignment) topic() (fsm.Topic, bool) {
 	return t, ok && t.Created == a.created
 }
 
-// extendedFormat is the log format from which all nodes know primary mode, groups, and their
-// records and requests.
-const extendedFormat = 4
-
-// isExtended reports whether the cluster has [extendedFormat].
-func (s *Service) isExtended() bool { return s.cluster.LocalView().Format() >= extendedFormat }
-
 // isControl reports whether a record is one of the supervisor's.
 func (k recordKind) isControl() bool { return k >= 20 && k <= 24 }

@@ -211,9 +211,7 @@ type node struct {
 }
 
 // inTestbed runs f in virtual time with a bank of three members, while node a leads.
-func inTestbed(t *testing.T, f func(w *testbed)) { inTestbedOfFormat(t, fsm.Format, f) }
-
-func inTestbedOfFormat(t *testing.T, format uint8, f func(w *testbed)) {
+func inTestbed(t *testing.T, f func(w *testbed)) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := &testbed{
@@ -241,7 +239,7 @@ func inTestbedOfFormat(t *testing.T, format uint8, f func(w *testbed)) {
 				},
 			})}
 			w.nodes[id] = n
-			for _, c := range []fsm.Command{{Kind: fsm.KindSetFormat, Format: format}, {Kind: fsm.KindPutNode, Node: fsm.Node{ID: id, PyroAddress: id + ":1"}}} {
+			for _, c := range []fsm.Command{{Kind: fsm.KindSetFormat, Format: fsm.Format}, {Kind: fsm.KindPutNode, Node: fsm.Node{ID: id, PyroAddress: id + ":1"}}} {
 				if _, err := n.Apply(ctx, c); err != nil {
 					t.Fatal(err)
 				}

@@ -101,9 +101,6 @@ func (s *Service) callJoin(ctx context.Context, args []any) (any, error) {
 	if lease == "" || token == "" || len(token) > maxTokenBytes {
 		return nil, python.ValueError.New("want the id of a lease, and a token of at most %d bytes", maxTokenBytes)
 	}
-	if err := s.awaitExtended(ctx, "joining a replicated object"); err != nil {
-		return nil, err
-	}
 	view, err := s.viewAfterEnd(ctx, name)
 	if err != nil {
 		return nil, asException(err)

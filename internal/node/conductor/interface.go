@@ -25,8 +25,7 @@ type interfaceWatch struct {
 	clients map[*client]core.Metadata // the interface that each got in its handshake; guarded by Service.mu
 }
 
-// The number of a requestMetadata says what the leader does while the object has no member.  Leaders of
-// earlier releases always wait.
+// The number of a requestMetadata says what the leader does while the object has no member.
 const (
 	alwaysWait = 0 // the leader waits up to memberTimeout for a member
 	// refuseInOutage fails at once if the object has been without members for memberTimeout, as a call

@@ -8,7 +8,6 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
-	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/errcode"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/once"
 )
@@ -43,29 +42,11 @@ func withKey(message []byte, k once.Number) ([]byte, error) {
 	return pipeline.Annotate(message, once.Annotation, binary.BigEndian.AppendUint64(data, k.Floor))
 }
 
-// callRecord returns the record of a call in active mode, for a cluster of that log format.  The
-// error is an exception for the client.
-func callRecord(message []byte, format uint8) ([]byte, error) {
-	kind := recordCall
-	if format >= extendedFormat {
-		r, err := pipeline.ParseRequest(message)
-		if err != nil {
-			return nil, python.ProtocolError.New("%v", err)
-		}
-		if _, keyed, err := keyOf(r); err != nil {
-			return nil, err
-		} else if keyed {
-			kind = recordKeyedCall
-		}
-	}
-	return append([]byte{byte(kind)}, message...), nil
-}
-
 // announce returns the metadata that clients get for an object whose members offer meta.  Reads
-// become idempotent, so proxies may retry them.  Once all nodes deduplicate, the other methods
-// become [expose.Numbered], so proxies retry those too; so do attributes, for their assignment.
+// become idempotent, so proxies may retry them.  The other methods become [expose.Numbered], so
+// proxies retry those too; so do attributes, for their assignment.
 // Deadlines are preserved.
-func (d *Definition) announce(meta core.Metadata, format uint8) core.Metadata {
+func (d *Definition) announce(meta core.Metadata) core.Metadata {
 	contracts := make(map[string]expose.Contract, len(meta.Methods))
 	maps.Copy(contracts, meta.Contracts)
 	for _, method := range slices.Concat(meta.Methods, meta.Attrs) {
@@ -74,7 +55,7 @@ func (d *Definition) announce(meta core.Metadata, format uint8) core.Metadata {
 		case own.Repeat() == expose.ReadOnly:
 		case d.reads([]string{method}, nil): // not ReadOnly: proxies would hedge it, and a slow read would run twice
 			contracts[method] = expose.Idempotent.Within(own.Deadline())
-		case format >= extendedFormat && !slices.Contains(meta.Oneway, method):
+		case !slices.Contains(meta.Oneway, method):
 			contracts[method] = expose.Numbered.Within(own.Deadline())
 		case own.Repeat() == expose.Once: // the nodes cannot query a member for the outcome of a call
 			contracts[method] = expose.Plain.Within(own.Deadline())

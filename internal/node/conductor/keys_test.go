@@ -9,7 +9,6 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 )
 
-// Clients must not be told to retry while a node may lead that ignores keys.
 func TestAnnounce(t *testing.T) {
 	t.Parallel()
 	d := Definition{Get: "get", Read: []string{"balance"}}
@@ -17,12 +16,8 @@ func TestAnnounce(t *testing.T) {
 		Methods: []string{"get", "balance", "deposit", "limit", "log"}, Oneway: []string{"log"},
 		Contracts: map[string]expose.Contract{"limit": expose.Idempotent.Within(time.Second)},
 	}
-	for format, want := range map[uint8]map[string]expose.Contract{
-		4: {"get": expose.Idempotent, "balance": expose.Idempotent, "limit": expose.Numbered.Within(time.Second), "deposit": expose.Numbered},
-		3: {"get": expose.Idempotent, "balance": expose.Idempotent, "limit": expose.Idempotent.Within(time.Second)},
-	} {
-		if got := d.announce(offered, format).Contracts; !maps.Equal(got, want) {
-			t.Errorf("format %d: got %v, want %v", format, got, want)
-		}
+	want := map[string]expose.Contract{"get": expose.Idempotent, "balance": expose.Idempotent, "limit": expose.Numbered.Within(time.Second), "deposit": expose.Numbered}
+	if got := d.announce(offered).Contracts; !maps.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }

@@ -9,7 +9,6 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/varint"
-	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/versions"
 )
 
 // The size limits of a call apply to its message, as the client has encoded it.  Serpent may grow an
@@ -19,35 +18,25 @@ const (
 	maxCallBytes = 2 << 20
 	// maxLoggedCallBytes is the limit in active mode, where a call is one event of the log.
 	maxLoggedCallBytes = 1 << 20
-	// largeCallFormat is the log format from which all nodes take calls above maxRecordBytes.
-	largeCallFormat = 7
 )
 
 // callLimit returns the size of the largest call that may change an object in that mode.
-func (s *Service) callLimit(mode Mode) int {
-	switch {
-	case s.cluster.LocalView().Format() < largeCallFormat:
-		return maxRecordBytes
-	case mode == ModeActive:
+func callLimit(mode Mode) int {
+	if mode == ModeActive {
 		return maxLoggedCallBytes
 	}
 	return maxCallBytes
 }
 
 func errTooLarge(size, limit int) error {
-	advice := ""
-	if isOldLimit := limit == maxRecordBytes; isOldLimit {
-		advice = "; for larger ones upgrade all nodes" + versions.EndHold
-	}
-	return notRun(python.MessageTooLargeError.New("a call of %d bytes, as its client has encoded it: a replicated object takes at most %d%s", size, limit, advice))
+	return notRun(python.MessageTooLargeError.New("a call of %d bytes, as its client has encoded it: a replicated object takes at most %d", size, limit))
 }
 
 // sendInParts is [Service.send] for a request that does not fit into a message between nodes.  body is
 // the encoded request.
 func (s *Service) sendInParts(ctx context.Context, node string, q *leaderRequest, body []byte) ([]byte, error) {
-	limit := s.callLimit(ModePrimary)
-	if len(q.request) > limit+keyBytes {
-		return nil, errTooLarge(len(q.request), limit)
+	if len(q.request) > maxCallBytes+keyBytes {
+		return nil, errTooLarge(len(q.request), maxCallBytes)
 	}
 	id, offset := rand.Uint64(), 0
 	for part := range slices.Chunk(body, maxRecordBytes) {

@@ -32,22 +32,20 @@ const maxRequestBytes = 512 << 10
 type leaderRequest struct {
 	kind    requestKind
 	object  string
-	number  uint64 // event number of a call, or id of an operation or of a chunked reply
+	number  uint64 // id of an operation or of a chunked reply
 	request []byte // payload; a Pyro message for requestRead and requestCall
 	// created is [fsm.Topic].Created of the object that a client has called, or 0.  It is not sent.
 	created uint64
 
-	// For requestCall and requestRead, the following fields are encoded in place of number.  Earlier
-	// releases send zero there.
+	// For requestCall and requestRead, the following fields are encoded in place of number.
 	deadline time.Time // the client's deadline; zero if the call must not be shed
 	oneway   bool
-	legacy   bool // the node knows no status above statusNotExecuted
 }
 
 // The number field of a call holds these flags in its low bits.  The higher bits hold the
 // milliseconds until its deadline, or zero if it has none.
 const (
-	flagCurrent = 1 << iota
+	flagCurrent = 1 << iota // always set: without it, a leader of release 0.10 withholds statusNotReadOnly
 	flagOneway
 	flagBits = 8
 )
@@ -57,7 +55,6 @@ func (q *leaderRequest) isCall() bool { return q.kind == requestCall || q.kind =
 type requestKind byte
 
 const (
-	requestReply    requestKind = 1  // wait for the reply to the call with that number
 	requestRead     requestKind = 2  // run a read-only request on a member
 	requestMetadata requestKind = 3  // return the object's core.Metadata as JSON
 	requestStatus   requestKind = 4  // return its Status as JSON
@@ -65,8 +62,8 @@ const (
 	requestCall     requestKind = 6  // run and commit a request with an idempotency key
 	requestReach    requestKind = 7  // from the leader to a follower: connect to a member
 	requestUpload   requestKind = 8  // offset and bytes of a part of the state or request whose id is the number
-	requestGrant    requestKind = 9  // let a member publish to a topic; needs outboxFormat
-	requestUploaded requestKind = 10 // serve the uploaded request whose id is the number; needs largeCallFormat
+	requestGrant    requestKind = 9  // let a member publish to a topic
+	requestUploaded requestKind = 10 // serve the uploaded request whose id is the number
 )
 
 // messagePrefix marks the messages of a [Service] among all messages between nodes.  It is as long
@@ -98,7 +95,7 @@ func parseLeaderRequest(b []byte) (*leaderRequest, error) {
 		return nil, err
 	}
 	if q.isCall() {
-		q.legacy, q.oneway = q.number&flagCurrent == 0, q.number&flagOneway != 0
+		q.oneway = q.number&flagOneway != 0
 		if ms := q.number >> flagBits; ms > 0 {
 			q.deadline = time.Now().Add(time.Duration(ms) * time.Millisecond)
 		}
@@ -113,20 +110,14 @@ const (
 	statusNotLeader   = 1
 	statusClosed      = 2 // followed by the text of a ConnectionClosedError
 	statusError       = 3 // followed by the text of a PyroError
-	statusOtherMode   = 4 // errOtherMode; this status and the next need extendedFormat
 	statusNotExecuted = 5 // followed by the text of a PyroError about a call that has not run
 	statusOverloaded  = 6 // admission.ErrOverloaded
 	statusNotReadOnly = 7 // errNotReadOnly
 )
 
 // errNotReadOnly answers requestRead if the member that would run it does not declare the method
-// read-only, as after an upgrade.  A node of an earlier release forwards the error, which makes its
-// client reconnect.
+// read-only, as after an upgrade.
 var errNotReadOnly error = python.ConnectionClosedError.New("the method is no longer read-only: connect again")
-
-// errOtherMode answers requestReply in primary mode.  A leader of an earlier release also answers
-// requestCall with it in active mode.  The requesting node resends the call with the same key.
-var errOtherMode = errors.New("conductor: the object is changing its mode")
 
 // answer serves a request locally, or returns errNotLeading.
 func (s *Service) answer(ctx context.Context, q *leaderRequest) ([]byte, error) {
@@ -253,13 +244,11 @@ func (s *Service) message(ctx context.Context, body []byte) ([]byte, error) {
 		return append(varint.AppendUint([]byte{statusOK}, id, uint64(len(answer))), first...), nil
 	case errors.Is(err, errNotLeading), ctx.Err() != nil: // the other node retries if it still needs the reply
 		return []byte{statusNotLeader}, nil
-	case errors.Is(err, errOtherMode):
-		return []byte{statusOtherMode}, nil
 	case err == admission.ErrOverloaded:
 		return []byte{statusOverloaded}, nil
-	case err == errNotReadOnly && !q.legacy:
+	case err == errNotReadOnly:
 		return []byte{statusNotReadOnly}, nil
-	case core.OutcomeOf(err) == core.CallNotExecuted && s.isExtended():
+	case core.OutcomeOf(err) == core.CallNotExecuted:
 		return append([]byte{statusNotExecuted}, python.ExceptionOf(err).Text()...), nil
 	case errors.Is(err, python.ConnectionClosedError):
 		return append([]byte{statusClosed}, python.ExceptionOf(err).Text()...), nil
@@ -309,8 +298,6 @@ func (s *Service) send(ctx context.Context, node string, q *leaderRequest) ([]by
 		return b[1:], nil
 	case statusNotLeader:
 		return nil, errNotLeading
-	case statusOtherMode:
-		return nil, errOtherMode
 	case statusOverloaded:
 		return nil, admission.ErrOverloaded
 	case statusNotReadOnly:

@@ -1,7 +1,6 @@
 package conductor
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"strings"
@@ -200,53 +199,5 @@ func TestSwitchOfEarlierLeader(t *testing.T) {
 			}
 		}
 		w.deposit(p, "deposit", 1, 3)
-	})
-}
-
-// TestEarlierFormat has a cluster in which a node still runs the release before primary mode.
-func TestEarlierFormat(t *testing.T) {
-	inTestbed(t, func(w *testbed) {
-		w.mustOperate("end", nil, "bank")
-		w.elect("nobody")
-		time.Sleep(time.Second)
-		commands := []fsm.Command{{Kind: fsm.KindSetFormat, Format: extendedFormat - 1}}
-		for id := range w.nodes {
-			commands = append(commands, fsm.Command{Kind: fsm.KindPutNode, Node: fsm.Node{ID: id, PyroAddress: id + ":1"}})
-		}
-		for range w.state.View().Revision() {
-			commands = append(commands, fsm.Command{Kind: fsm.KindNoop})
-		}
-		earlier := fsm.New()
-		entry, err := fsm.EncodeEntry(commands)
-		if err == nil {
-			_, err = earlier.Apply(1, entry)
-		}
-		var snapshot bytes.Buffer
-		if err := errors.Join(err, earlier.View().Persist(&snapshot), w.state.Restore(&snapshot)); err != nil {
-			t.Fatal(err)
-		}
-		// A leader of that release would take the first state, so the node that is asked compares them.
-		w.members["y"].bank.SetState(map[string]int{"irmen": 1000})
-		if err := w.tryReplicate("bank", "x", "y"); err == nil || !strings.Contains(err.Error(), "different states") {
-			t.Errorf("got %v, want a refusal of different states", err)
-		}
-		w.members["y"].bank.SetState(nil)
-		w.elect("a")
-		w.replicate("x", "y")
-		w.replicate("x", "y", "z")
-		w.deposit(w.proxy("b", "bank"), "deposit", 1, 1)
-		w.agree(1)
-		for _, call := range [][]any{
-			{"define", "bank", `{"mode": "primary"}`}, {"define", "shop", `{"group": "shops", "get": "get_state", "set": "set_state"}`},
-			{"join", "shop", "PYRO:bank@new:1", "lease", "token"}, {"save", "bank"}, {"skip", "bank"}, {"state", "bank"},
-		} {
-			if err := w.operateAt(call[0].(string), nil, call[1:]...); err == nil || !strings.Contains(err.Error(), "upgrade all nodes") {
-				t.Errorf("%q: got %v, want the advice to upgrade", call, err)
-			}
-		}
-		var ended bool
-		if w.mustOperate("end", &ended, "bank"); !ended {
-			t.Error("the object has not ended")
-		}
 	})
 }

@@ -17,9 +17,6 @@ import (
 // allows adding a member, which can return any state.
 func (s *Service) callLoad(ctx context.Context, args []any) (any, error) {
 	name, _, _, err := s.objectFor(ctx, registerAction, args[0])
-	if err == nil {
-		err = s.awaitExtended(ctx, "this command")
-	}
 	if err != nil {
 		return nil, err
 	}

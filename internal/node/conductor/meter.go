@@ -25,7 +25,7 @@ func (v *supervisor) beginMetered(q *leaderRequest) meteredCall {
 
 func (m *meteredCall) end(ctx context.Context, answer []byte, err error) {
 	took := time.Since(m.began)
-	isResent := errors.Is(err, errNotLeading) || errors.Is(err, errOtherMode) || err == errNotReadOnly
+	isResent := errors.Is(err, errNotLeading) || err == errNotReadOnly
 	switch {
 	case err == nil:
 		m.call.End(took, false, raisedIn(answer))

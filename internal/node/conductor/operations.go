@@ -11,12 +11,11 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/varint"
-	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/versions"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/deadline"
 )
 
-// Requests about an object itself, which need [extendedFormat].  Their number is a random id, by
-// which the leader deduplicates retries, and their payload is an [operationArgs].
+// Requests about an object itself.  Their number is a random id, by which the leader deduplicates
+// retries, and their payload is an [operationArgs].
 const (
 	requestDefine  requestKind = 15 // replace the definition
 	requestSettle  requestKind = 16 // reply once the engine has the current members
@@ -59,20 +58,6 @@ func budget(ctx context.Context) time.Duration {
 		return time.Until(end) * 4 / 5
 	}
 	return BeginTimeout
-}
-
-// awaitExtended returns an error unless the cluster has [extendedFormat].  The argument what names
-// the feature in that error.  It waits briefly, since a new cluster raises its format just after it
-// begins to serve.
-func (s *Service) awaitExtended(ctx context.Context, what string) error {
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
-	defer cancel()
-	for view, err := s.cluster.LocalView(), error(nil); view.Format() < extendedFormat; {
-		if view, err = s.cluster.Next(ctx, view.Revision()); err != nil {
-			return python.PyroError.New("%s needs log format %d: upgrade all nodes first%s", what, extendedFormat, versions.EndHold)
-		}
-	}
-	return nil
 }
 
 // command has the leader run an operation on an object that the local view has.

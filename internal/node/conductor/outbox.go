@@ -20,9 +20,6 @@ import (
 // The outbox is independent of checkpoints, of the members and of the mode.  It outlives its object for as
 // long as events wait.
 
-// outboxFormat is the log format from which all nodes know outboxes.
-const outboxFormat = 7
-
 const (
 	outboxPrefix = "$outbox."
 	relayCursor  = "relay" // the name of the cursor of an outbox
@@ -64,8 +61,7 @@ const (
 	// entryCommit has a count n, and commits the n entries directly before it.  Any earlier staged
 	// entries belong to a batch that was rolled back.
 	entryCommit = 2
-	// entryDelayedEvent is an entryEvent that begins with its delay in nanoseconds.  It is written from
-	// log format 8 on.
+	// entryDelayedEvent is an entryEvent that begins with its delay in nanoseconds.
 	entryDelayedEvent = 3
 )
 

@@ -235,13 +235,6 @@ func (p *primary) answer(ctx context.Context, q *leaderRequest) ([]byte, error) 
 			return nil, err
 		}
 		return p.call(ctx, c, q)
-	case requestReply:
-		// The request is for a stray call.  Its node will resend the call, whose idempotency key shows
-		// whether it has run.
-		if err := p.await(ctx, func() bool { return !p.sealed }); err != nil {
-			return nil, err
-		}
-		return nil, errOtherMode
 	case requestMetadata:
 		if err := p.checkVacancy(); err != nil && q.number == refuseInOutage {
 			return nil, err

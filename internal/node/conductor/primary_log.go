@@ -252,9 +252,7 @@ func (s plainState) commitLogLocked(p *primary, results []byte, entries []fsm.Ne
 		if size <= maxRecordBytes {
 			return false, p.addLogLocked(commitRecord(p.term, results, written), p.mayCommitLocked, entries...)
 		}
-		if p.cluster.LocalView().Format() >= commitPartsFormat {
-			return false, p.addCommitPartsLogLocked(commitRecord(p.term, results, written), entries)
-		}
+		return false, p.addCommitPartsLogLocked(commitRecord(p.term, results, written), entries)
 	}
 	next := &savedState{state: s, results: h.results.clone()}
 	if err := next.results.apply(results); err != nil {

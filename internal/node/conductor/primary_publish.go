@@ -14,7 +14,6 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/topic"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/topicrules"
-	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/versions"
 )
 
 // The protocol by which calls publish, between the nodes and a server of the Python package.  The leader
@@ -50,9 +49,6 @@ func (s *Service) callMayPublish(ctx context.Context, args []any) (any, error) {
 	var g grantRequest
 	if python.Convert(&g.Token, args[1]) != nil || python.Convert(&g.Topic, args[2]) != nil {
 		return nil, python.TypeError.New("want a token and a topic, as strings")
-	}
-	if view.Format() < outboxFormat {
-		return nil, python.RuntimeError.New("publishing with a call needs log format %d: upgrade all nodes first%s", outboxFormat, versions.EndHold)
 	}
 	guard, ok := s.opts.Guard.(identities)
 	if !ok {
@@ -92,8 +88,6 @@ func checkDelay(view *fsm.View, t *fsm.Topic, seconds any) error {
 		return python.ValueError.New("delay: got %v, want 0 to %.0f seconds", seconds, topicrules.MaxDelay.Seconds())
 	case delay == 0:
 		return nil
-	case !view.SchedulesJobs():
-		return python.RuntimeError.New("%s", topicrules.DelaysNeedUpgrade)
 	}
 	r := t.CheckDelays(max(time.Now().UnixNano(), view.Time()), 1, delay)
 	if r.Code == fsm.OK {
@@ -218,8 +212,7 @@ func (p *primary) parseEvents(m *primaryMember, value any) ([]publication, error
 			return nil, errMalformedReport
 		}
 		who, granted := grants[name]
-		mayDelay := event.Delay == 0 || p.cluster.LocalView().SchedulesJobs()
-		if !granted || !mayDelay {
+		if !granted {
 			return nil, unsavable(joinedGet, "the server has published to %s without asking the nodes", topic.Quote(name))
 		}
 		events[i] = publication{topic: topic.Fold(name), who: who, event: event}

@@ -128,7 +128,7 @@ func (p *primary) grow(m *primaryMember, b *batch) (added []*queuedCall, mayGrow
 // stateRequest returns the request that ends a batch, and the ID for its delta.  The ID is 0 if the
 // request asks for a whole state.
 func (p *primary) stateRequest() (get *pipeline.Request, deltaID uint64, err error) {
-	if !p.definition.hasPackageMethods() || p.cluster.LocalView().Format() < chainFormat {
+	if !p.definition.hasPackageMethods() {
 		get, err = pipeline.NewRequest(p.definition.Get)
 		return get, 0, err
 	}

@@ -18,11 +18,9 @@ const (
 	// later skip records of earlier engines.
 	recordBegin recordKind = 4
 	recordSkip  recordKind = 5 // id of the engine, and number of a call that no member may run
-
-	// Nodes of log format 3 know none of the following.
-
-	// recordKeyedCall is a recordCall that runs only if its idempotency key is new.  A recordCall
-	// always runs, with a key or without, since that is what older leaders do with it.
+	// recordKeyedCall is a recordCall that runs only if its idempotency key is new.
+	//
+	// Stored data: only old logs have a recordCall.  It always runs, with a key or without, as it did then.
 	recordKeyedCall recordKind = 6
 	// recordKeyedState is a recordState whose parts have the table of results before the state.
 	recordKeyedState recordKind = 7

@@ -1,7 +1,6 @@
 package conductor
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -168,51 +167,6 @@ func (v *supervisor) seedFromFirst(ctx context.Context, d *Definition, members [
 
 func errStatesDiffer(a, b python.URI) error {
 	return fmt.Errorf("members %s and %s have different states: say whose counts with --from URI", a, b)
-}
-
-// checkFirstStates is the check of [supervisor.seed] for a cluster whose leader may run an older
-// release, which starts from the first member that answers.
-func (s *Service) checkFirstStates(ctx context.Context, object string, d *Definition) error {
-	ctx, cancel := context.WithTimeout(ctx, budget(ctx))
-	defer cancel()
-	var source python.URI
-	var first *pipeline.Reply
-	for _, m := range d.endpointsIn(s.cluster.LocalView(), object) {
-		switch state, err := s.stateAt(ctx, m.uri, d.Get); {
-		case sockerr.IsRefused(err):
-		case err != nil:
-			return fmt.Errorf("the state of member %s is not known, and may be the one that counts: %w", m.uri, err)
-		case first == nil:
-			source, first = m.uri, state
-		case !sameState(first, state):
-			return fmt.Errorf("%w, once all nodes are upgraded", errStatesDiffer(source, m.uri))
-		}
-	}
-	return nil
-}
-
-// stateAt reads the state of a stock server.  It needs no lease, so any node may call it.
-func (s *Service) stateAt(ctx context.Context, uri python.URI, method string) (*pipeline.Reply, error) {
-	get, err := pipeline.NewRequest(method)
-	if err != nil {
-		return nil, err
-	}
-	ctx, cancel := context.WithTimeout(ctx, budget(ctx))
-	defer cancel()
-	conn, err := pipeline.Dial(ctx, uri, s.opts.Proxy)
-	if err != nil {
-		return nil, err
-	}
-	defer conn.Close()
-	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	if err := conn.Send(get); err != nil {
-		return nil, err
-	}
-	state, err := conn.Receive()
-	if err != nil {
-		return nil, cmp.Or(context.Cause(ctx), err)
-	}
-	return state, state.Err()
 }
 
 // forEachMember calls f for all members concurrently, and returns the errors in their order.

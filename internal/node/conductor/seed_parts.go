@@ -3,27 +3,22 @@ package conductor
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
 
-	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
 // inspectFirst is [fence.inspect] for the state that an object starts with.  That may be large, as after
 // a restore without states.  So a member may answer that its tables follow in parts, and inParts is then set.
 func (v *supervisor) inspectFirst(ctx context.Context, d *Definition, m endpoint, term uint64, unlessInitial bool) (x *inspection, inParts bool) {
-	canStoreChain := d.hasPackageMethods() && d.mode() == ModePrimary && v.cluster.LocalView().Format() >= chainFormat
+	canStoreChain := d.hasPackageMethods() && d.mode() == ModePrimary
 	comparesStates := d.Group == ""
 	if !d.hasPackageMethods() || comparesStates {
 		return v.fence.inspect(ctx, m, term, d.Get), false
 	}
 	x = v.fence.inspect(ctx, m, term, d.Get, "dump", unlessInitial)
-	if x.conn != nil && errors.Is(x.err, python.TypeError) { // the getter of release 0.3 has no arguments
-		x.state, x.err = x.invoke(d.Get)
-	}
 	if x.err != nil {
 		return x, false
 	}

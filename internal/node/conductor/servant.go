@@ -155,18 +155,14 @@ func (s *Service) callEnd(ctx context.Context, args []any) (any, error) {
 	case err != nil:
 		return nil, err
 	case python.Truth(args[1]):
-		if s.isExtended() && d.mode() == ModePrimary {
+		if d.mode() == ModePrimary {
 			s.suspendBeforeEnd(ctx, name)
 		}
-	case s.isExtended():
+	default:
 		if _, err = s.command(ctx, requestEnd, name, nil); errors.Is(err, errEnded) {
 			err = nil
 		}
 		return true, asException(err)
-	default:
-		if err := s.checkMembersKeep(ctx, name, &d); err != nil {
-			return nil, notEnded(name, err)
-		}
 	}
 	ended, err := s.remove(ctx, name)
 	return ended, asException(err)

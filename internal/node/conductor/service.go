@@ -108,7 +108,6 @@ type Service struct {
 
 	mu          sync.Mutex                 // guards what follows
 	supervisors map[string]*supervisor     // keyed by object name; empty unless this node leads
-	appenders   map[string]*appender       // keyed by object name
 	watches     map[string]*interfaceWatch // keyed by object name
 	handover    *handover                  // nil unless the objects of this term are paused
 }
@@ -126,7 +125,7 @@ func New(opts Options) *Service {
 		maxResult: maxResult,
 		retryCtx:  retryCtx, stopRetries: stopRetries,
 		opts: opts, log: cmp.Or(opts.Logger, slog.New(slog.DiscardHandler)), started: make(chan struct{}),
-		supervisors: make(map[string]*supervisor), appenders: make(map[string]*appender), watches: make(map[string]*interfaceWatch),
+		supervisors: make(map[string]*supervisor), watches: make(map[string]*interfaceWatch),
 	}
 }
 
@@ -277,18 +276,6 @@ func (s *Service) isRunning() bool {
 	default:
 		return false
 	}
-}
-
-// appenderTo returns this node's appender for an object.
-func (s *Service) appenderTo(object string) *appender {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	a := s.appenders[object]
-	if a == nil {
-		a = &appender{ctx: s.retryCtx, service: s, object: object}
-		s.appenders[object] = a
-	}
-	return a
 }
 
 func unknownObject(object string) error {

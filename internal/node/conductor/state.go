@@ -61,7 +61,7 @@ func (s plainState) checkpointKind(hasKeys bool) recordKind {
 	if hasKeys {
 		return recordKeyedState
 	}
-	return recordState // nodes of log format 3 can read this kind
+	return recordState
 }
 
 // setRequest returns the call that sets a member to this state.  It shares the memory of s.

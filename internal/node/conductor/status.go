@@ -45,9 +45,8 @@ type Status struct {
 	// StateLost reports that the cluster was restored from a backup that lacks the object's state, and
 	// that no member has supplied one since.
 	StateLost bool `json:"state_lost,omitempty"`
-	// OfPackage reports whether servers of pc.serve have created the object.  It is nil if the leader
-	// is of a release before 0.6.
-	OfPackage *bool `json:"of_package,omitempty"`
+	// OfPackage reports whether servers of pc.serve have created the object.
+	OfPackage bool `json:"of_package"`
 	// Starting reports that the object is not running yet.  Trouble has the error, if there is one.
 	Starting bool `json:"starting,omitempty"`
 	// Waiting is set while events that its calls have committed cannot reach their topic.

@@ -373,7 +373,7 @@ func (v *supervisor) status() *Status {
 		s = e.status()
 	}
 	s.Mode, s.Group, s.SeedSize, s.Suspended = d.mode(), d.Group, d.SeedSize, d.Suspended
-	s.OfPackage = new(d.isOfPackage(v.object))
+	s.OfPackage = d.isOfPackage(v.object)
 	s.StalledSince = v.stall.stalledSince()
 	outbox := outboxOf(v.object, v.created)
 	s.Waiting = v.relays.waitingIn(outbox)

@@ -17,8 +17,8 @@ import (
 // So an end leaves a tombstone, and the nodes then keep those servers out until a newly started one
 // has supplied the first state.  They rejoin afterwards, and get that state.
 //
-// The nodes enforce this, so that it also holds for servers of earlier releases.  A cluster that has lost
-// its data has no tombstone, and takes the state of a server, which is then the only copy.
+// A cluster that has lost its data has no tombstone, and takes the state of a server, which is then the
+// only copy.
 
 // tombstoneOf returns the name of the document that records the last end of an object.  Its text is
 // [fsm.Topic].Created of the log that was ended.
@@ -95,21 +95,10 @@ func (s *Service) isLeftOver(ctx context.Context, object string, m endpoint) boo
 	return err == nil && served
 }
 
-// hasServed asks a pc.serve server whether it has ever been given the state of an object.  A server
-// of release 0.3 or 0.4 cannot tell.  It counts as new, since it could otherwise never create the
-// object.
+// hasServed asks a pc.serve server whether it has ever been given the state of an object.
 func (f *fence) hasServed(ctx context.Context, m endpoint, term uint64) (bool, error) {
-	// Releases 0.3 and 0.4 cannot report an initial object in reply to "dump".  Detect them with the
-	// step "begin", which they also lack, and which is harmless outside of a batch.
-	x := f.inspect(ctx, m, term, joinedGet, "begin", 0, []any{})
+	x := f.inspect(ctx, m, term, joinedGet, "dump", true)
 	defer x.close()
-	if errors.Is(x.err, python.TypeError) {
-		return false, nil
-	}
-	if x.err != nil {
-		return false, x.err
-	}
-	x.state, x.err = x.invoke(joinedGet, "dump", true)
 	if !x.isInitial() {
 		return true, x.err
 	}

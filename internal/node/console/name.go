@@ -209,7 +209,7 @@ type historyRow struct {
 func history(v *fsm.View, name string) (list []historyRow) {
 	changes, err := v.Since(v.Oldest())
 	if err != nil {
-		return nil // the registry is of a version without a history
+		return nil // Stored data: a state of format 0 has no history
 	}
 	for i := len(changes) - 1; i >= 0 && len(list) < maxHistory; i-- {
 		if changes[i].Name != name {

@@ -195,7 +195,7 @@ func groupService(g *fsm.Group, stats []naming.MemberStats) service {
 }
 
 // replicated fetches the leader's report on replicated Python objects.  It returns nil if there is
-// no leader, or the leader is slow or runs a release without that report.
+// no leader, or the leader is slow.
 func (p *Page) replicated(ctx context.Context, n Node, leader *member) (all map[string]ReplicatedStatus) {
 	if leader == nil {
 		return nil

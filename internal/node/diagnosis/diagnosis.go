@@ -191,7 +191,7 @@ func withTitles(rows []Node) []Node {
 func (s *Status) NoteUnchecked(rows []Node) {
 	for _, r := range withTitles(rows) {
 		if r.ID == s.Leader && !r.Checked {
-			s.note("Replicated objects and subscriptions were not checked: the leader %s runs an earlier release, or has just started", r.title())
+			s.note("Replicated objects and subscriptions were not checked: the leader %s has just started, or does not answer", r.title())
 		}
 	}
 }
@@ -209,7 +209,7 @@ func (s *Status) addOutage(condition, what, do string) {
 }
 
 // Drained begins the reason that a drained node gives for not being ready.
-// Released nodes signal a drain only by this text, so it must not change.
+// Nodes signal a drain only by this text, so it must not change.
 const Drained = "drained by "
 
 // AwaitsQuorum is the reason of a node that delays its shutdown.  Other nodes recognize the text.

@@ -9,10 +9,10 @@ import (
 )
 
 // noteHeldFormat notes that this node holds the log format below the newest that its release
-// supports.  Each node reports for itself, because the leader's release may not know --hold-format.
+// supports.  Each node reports for itself, because only it knows its flags.
 func (c *checker) noteHeldFormat() {
 	format := c.node.LocalView().Format()
-	if !c.HoldsFormat || format == 0 || format >= fsm.Format {
+	if !c.HoldsFormat || format < fsm.MinFormat || format >= fsm.Format {
 		return
 	}
 	c.report(naming.Condition{

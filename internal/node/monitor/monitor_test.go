@@ -327,9 +327,9 @@ func TestConditions(t *testing.T) {
 		"another ACL in the file": {func(n *fakeNode) {
 			n.opts.ACLDiffers = func() (bool, error) { return true, nil }
 		}, diagnosis.ACLFileDiffers, 0, "its next start will replace"},
-		"a held format": {func(n *fakeNode) {
-			n.opts.HoldsFormat, n.view = true, stateOfFormat(n.t, fsm.Format-1)
-		}, diagnosis.FormatHeld, 0, "without --hold-format"},
+		"a hold below the lowest format, which has no effect": {func(n *fakeNode) {
+			n.opts.HoldsFormat, n.view = true, stateOfFormat(n.t, fsm.MinFormat-1)
+		}, "", 0, ""},
 		"a hold of the newest format": {func(n *fakeNode) { n.opts.HoldsFormat = true }, "", 0, ""},
 		"a loopback member":           {deadOnLoopback("n1:9090"), diagnosis.LoopbackMember, 0, "in Go, listen there or set Advertise"},
 		"all on one machine":          {deadOnLoopback("127.0.0.1:9090"), "", 0, ""},

@@ -22,7 +22,7 @@ type room struct {
 
 func roomIn(s cluster.Stats) room { return room{Free: s.DiskFreeBytes, Wanted: s.DiskWantedBytes} }
 
-// roomOf asks a node about its disk.  The result is zero if it does not answer, or runs a release before 0.6.
+// roomOf asks a node about its disk.  The result is zero if it does not answer.
 func (c *checker) roomOf(ctx context.Context, id string) (r room) {
 	if id == c.node.ID() {
 		return roomIn(c.node.Stats())

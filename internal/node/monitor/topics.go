@@ -57,8 +57,6 @@ func (c *checker) checkTopics(ctx context.Context, v *fsm.View) {
 	case !v.HasTopics():
 		full.What = fmt.Sprintf("The %s nearly full, and a node stops when its disk is full", disks)
 		full.Do = "Free disk space there"
-	case full.Kind == diagnosis.TopicsFull && isMinority && v.Format() < fsm.QuorumRoomFormat:
-		full.Do += ".  Writes also go on once all nodes run this release without --hold-format"
 	case full.Kind == diagnosis.TopicsFull && isMinority:
 		full.Do += ".  Writes also go on once the other nodes are running and have caught up"
 	}

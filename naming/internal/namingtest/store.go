@@ -28,12 +28,6 @@ type Store struct {
 	changed  notify.Broadcast
 }
 
-// Latest raises the state to the latest format, which new clusters have from the start.
-func (s *Store) Latest(t *testing.T) *Store {
-	s.Do(t, fsm.Command{Kind: fsm.KindSetFormat, Format: fsm.Format})
-	return s
-}
-
 func (s *Store) View(ctx context.Context) (*fsm.View, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -157,10 +151,14 @@ func (s *Store) Suspect(t *testing.T, group, member string) {
 	}})
 }
 
-// NewStore returns an empty store of format 0.  prepare is nameserver.Prepare, which this package
+// NewStore returns an empty store of the latest format.  prepare is nameserver.Prepare, which this package
 // cannot import because the tests of nameserver import it.
 func NewStore(prepare func(*fsm.View, fsm.Command) (fsm.Command, error)) *Store {
-	return &Store{State: fsm.New(), prepare: prepare}
+	s := &Store{State: fsm.New(), prepare: prepare}
+	if _, err := s.Apply(context.Background(), fsm.Command{Kind: fsm.KindSetFormat, Format: fsm.Format}); err != nil {
+		panic(err)
+	}
+	return s
 }
 
 // ErrDown is the error of a store without a leader.

@@ -3,15 +3,10 @@ package topicrules
 import (
 	"fmt"
 	"time"
-
-	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/versions"
 )
 
 // MaxDelay bounds the delay of an event.
 const MaxDelay = 3650 * 24 * time.Hour
-
-// DelaysNeedUpgrade says why a cluster below log format 8 refuses a call.
-const DelaysNeedUpgrade = "delaying, rejecting and requeueing jobs needs log format 8, and so release 0.6 or later on all nodes: upgrade them" + versions.EndHold
 
 // CheckDelay returns an error unless a delay is from 0 to [MaxDelay].
 func CheckDelay(delay time.Duration) error {
