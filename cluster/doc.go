@@ -8,4 +8,7 @@
 // leader confirms its leadership with one round of messages that all waiting readers share, and the
 // reading node waits until it has applied what was committed when it asked.  DESIGN.md has the
 // arguments.
+//
+// It is a part of the product, and its API may change in any release.  Only [Profile], [LogStore],
+// [ErrDamaged] and [ErrNewerVersion] are supported, because package server uses them.
 package cluster

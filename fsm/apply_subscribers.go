@@ -34,7 +34,9 @@ func (t *txn) subscribe(c *Subscriber) int {
 	return len(s.Patterns) - before
 }
 
-// subscribedBy returns the command's actor, or "" before format 3, which cannot store it.
+// subscribedBy returns the command's actor.
+//
+// Stored data: it returns "" before format 3, which cannot store the actor.
 func subscribedBy(t *txn) string {
 	if t.format < 3 {
 		return ""

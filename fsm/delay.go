@@ -19,6 +19,8 @@ const (
 
 // SchedulesJobs reports whether the state has the format that takes [KindAppendDelayed] and the kinds
 // after it.
+//
+// Stored data: old logs are replayed, and their snapshots written, in a lower format.
 func (v *View) SchedulesJobs() bool { return v.format >= jobsFormat }
 
 // Delayed returns the number of events that are not due at the time now.

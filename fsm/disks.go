@@ -25,6 +25,8 @@ func (v *View) FullNode() string {
 }
 
 // quorumHasRoom reports whether topics take events although a disk is full.
+//
+// Stored data: in a log below [QuorumRoomFormat], one full disk has refused the events.
 func (v *View) quorumHasRoom() bool {
 	if _, noRoom := v.documents.get(NoRoomDocument); noRoom || v.format < QuorumRoomFormat {
 		return false

@@ -13,8 +13,14 @@
 // [State.View] gives readers an immutable view without copying.  [State.Observe] reports what each
 // log entry changed, and [View.Since] what has changed since a revision.  [State.Announce] says
 // which readers a log entry concerns.
+//
+// It is a part of the product, and its API may change in any release.
 package fsm
 
+// Stored data: a node replays the logs of every release, so each kind of command stays, and so does each
+// test of the state's format.  Without one, an old log would lead to another state, and no error would
+// show it.
+//
 // The files, from the top down:
 //
 //	state.go             State, the entry point

@@ -81,6 +81,8 @@ func failureName(c *Cursor, number uint64) string {
 var everyOffset = Range{First: 0, Last: math.MaxUint64}
 
 // keepsFailures reports whether the state has the format that takes [KindFailEvents].
+//
+// Stored data: old logs are replayed in a lower format.
 func (v *View) keepsFailures() bool { return v.format >= failuresFormat }
 
 // Failures yields the failures of a cursor's events that were stored after a revision, sorted by

@@ -12,7 +12,7 @@ import (
 // members.  They are stored as documents, so that a snapshot needs no new records, and make no
 // [Change] of their own.
 const (
-	marksFormat = 5
+	marksFormat = 5 // Stored data: logs of a lower format are replayed without marks.
 	marksPrefix = "group-mark/"
 	// expiredPrefix is followed by the group's name.  The text is the URI of its last member.
 	expiredPrefix = marksPrefix + "expired/"

@@ -24,6 +24,7 @@ var ErrForgotten = errors.New("fsm: the history does not go back that far")
 //
 // The history retains the latest 50,000 changes, for at most 30 days.
 func (v *View) Since(revision uint64) ([]Change, error) {
+	// Stored data: a state of format 0 has no history.
 	if v.format == 0 || revision < v.history.floor {
 		return nil, fmt.Errorf("%w: it begins after revision %d, want %d", ErrForgotten, v.history.floor, revision)
 	}

@@ -87,14 +87,14 @@ type Claim struct {
 func (l *Lock) Holder() Claim { return l.Claims[0] }
 
 // claimMark names the document that has the id of a claim.  Using a document avoids a new snapshot
-// record, which released clients could not read in backups.
+// record, which [View.Portable] could not keep.
 func claimMark(lock, lease string) string { return "lock-claim/" + strconv.Quote(lock) + lease }
 
 // ClaimID returns the id of a lease's claim of a lock, see [KindClaimLock].  It is empty if the claim
 // has none, or if there is no claim.
 func (v *View) ClaimID(lock, lease string) string {
 	l, isClaimed := v.locks.get(lock)
-	if !isClaimed || v.format < KindClaimLock.Format() {
+	if !isClaimed || v.format < KindClaimLock.Format() { // Stored data: claims of a lower format have no id.
 		return ""
 	}
 	mark, isMarked := v.documents.get(claimMark(lock, lease))

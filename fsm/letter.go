@@ -49,7 +49,7 @@ type LetterPlace struct {
 type Requeue struct {
 	Letter uint64 // offset of the letter
 	Number uint64 // offset of the original event
-	// Plain says that the letter was written before format 8, so that the state does not list it as dead.
+	// Stored data: Plain says that the letter was written before format 8, so that the state does not list it as dead.
 	Plain bool
 }
 
@@ -133,7 +133,7 @@ func (t topicTxn) bury(c *Command) Result {
 	t.retain(&dead)
 	t.setTopic(&dead)
 
-	// Look the topic up again.  An early release let a topic be its own dead-letter topic, in which
+	// Stored data: look the topic up again.  An early release let a topic be its own dead-letter topic, in which
 	// case it has just changed.
 	topic, cursor, _ = t.cursorFor(c)
 	changed := *cursor
@@ -160,7 +160,7 @@ func (t topicTxn) requeue(c *Command) (r Result) {
 	changed := *cursor
 	changed.letters = cursor.letters.in(dead)
 	for _, x := range c.Requeues {
-		// Before format 8 a letter and its acknowledgement were two commands, so its event may still be pending.
+		// Stored data: before format 8 a letter and its acknowledgement were two commands, so its event may still be pending.
 		isFinished := x.Number <= topic.Last && changed.IsAcked(x.Number)
 		if !isFinished || !changed.CanRequeue(dead, x) {
 			continue

@@ -83,7 +83,7 @@ const (
 )
 
 // UnreadyPrefix begins the reason of a suspect that runs, but reports that its own health check fails.
-// It is the only sign of that in stored data and for released peers, so it must not change.
+// It is the only sign of that in stored data and for the previous release, so it must not change.
 const UnreadyPrefix = "unready: "
 
 // IsUnready reports whether the member is suspect by its own report.

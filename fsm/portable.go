@@ -1,11 +1,11 @@
 package fsm
 
-// portableFormat is the format of the oldest release that reads backups.
+// portableFormat is the last format that added records to a snapshot, other than those about single events.
 const portableFormat = 3
 
-// Portable returns the same state in a format that all released clients read.  It must drop nothing
-// but data about single events, because those clients use the same request to export names and to
-// save a backup without events.  A cluster that is restored from it raises the format again.
+// Portable returns the state for a backup without events.  It drops the schedules and dead letters, which
+// describe events that such a backup lacks, by going back to a format without them.  It must drop nothing
+// else.  A cluster that is restored from it raises the format again.
 //
 // It must not be saved with events, whose records may need the present format.
 func (v *View) Portable() *View {

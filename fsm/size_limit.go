@@ -6,7 +6,7 @@ import "strconv"
 // dropping it could empty the topic.  From format 9 on, such segments are marked when the limit is
 // lowered.  The mark is a document, like those of groups, and stays until its topic is removed.
 const (
-	sparingFormat = 9
+	sparingFormat = 9 // Stored data: logs of a lower format have dropped such segments.
 	// sparedPrefix is followed by [Topic].Created.  The text is the last offset of the marked segments.
 	sparedPrefix = "spared-segments/"
 )

@@ -26,8 +26,8 @@ package fsm
 //	documents     since version 7: their number, then each of them
 //	jobs          since version 12: the schedules and dead letters, see snapshot_jobs.go
 //
-// A state of format 0 is written as version 4, one of format 1 as version 5, and so on, which nodes
-// of earlier versions can read.  Versions 8 to 11 have the records of version 7, and mark formats 4 to 7.
+// A state of format 0 is written as version 4, one of format 1 as version 5, and so on.
+// Versions 8 to 11 have the records of version 7, and mark formats 4 to 7.
 // Version 13 has the records of version 12, and marks format 9.
 //
 // Records of one kind are in the order of their keys.
@@ -65,7 +65,7 @@ func codeEntry(c coder, e *Entry) {
 	c.str(&e.Lease)
 }
 
-// codeEntry4 is for snapshots up to version 4.
+// Stored data: codeEntry4 is for snapshots up to version 4.
 func codeEntry4(c coder, e *Entry) { codeEntryFields(c, e, 5) }
 
 func codeEntryFields(c coder, e *Entry, n int) {
@@ -99,14 +99,14 @@ func codeMember(c coder, m *Member) {
 	c.str(&m.Lease)
 }
 
-// codeMember4 is for snapshots of versions 3 and 4.
+// Stored data: codeMember4 is for snapshots of versions 3 and 4.
 func codeMember4(c coder, m *Member) {
 	codeMemberFields(c, m, 11)
 	c.bool(&m.Primary)
 	c.uint(&m.AliveSince)
 }
 
-// codeMember2 is for snapshots up to version 2.
+// Stored data: codeMember2 is for snapshots up to version 2.
 func codeMember2(c coder, m *Member) {
 	codeMemberFields(c, m, 9)
 	m.AliveSince = m.Joined
@@ -132,7 +132,7 @@ func codeNode(c coder, n *Node) {
 	c.str(&n.Name)
 }
 
-// codeNode3 is for snapshots up to version 3.
+// Stored data: codeNode3 is for snapshots up to version 3.
 func codeNode3(c coder, n *Node) {
 	c.fields(6)
 	codeAddresses(c, n)
@@ -201,7 +201,7 @@ func codeResult(c coder, r *resultRecord) {
 	c.uint(&r.Number)
 }
 
-// codeResult5 is for snapshots up to version 5.
+// Stored data: codeResult5 is for snapshots up to version 5.
 func codeResult5(c coder, r *resultRecord) { codeResultFields(c, r, 5) }
 
 func codeResultFields(c coder, r *resultRecord, n int) {
@@ -265,7 +265,7 @@ func codeSubscriber(c coder, s *Subscriber) {
 	c.strs(&s.By)
 }
 
-// codeSubscriber6 is for snapshots up to version 6.
+// Stored data: codeSubscriber6 is for snapshots up to version 6.
 func codeSubscriber6(c coder, s *Subscriber) { codeSubscriberFields(c, s, 9) }
 
 func codeSubscriberFields(c coder, s *Subscriber, n int) {
@@ -328,7 +328,7 @@ func codeCursor(c coder, x *Cursor) {
 	c.str(&x.By)
 }
 
-// codeCursor6 is for snapshots of version 6.
+// Stored data: codeCursor6 is for snapshots of version 6.
 func codeCursor6(c coder, x *Cursor) { codeCursorFields(c, x, 8) }
 
 func codeCursorFields(c coder, x *Cursor, n int) {

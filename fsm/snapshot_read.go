@@ -47,6 +47,7 @@ func (sr *snapshotReader) view() *View {
 	version := sr.readStart()
 	sr.codeEntry, sr.codeMember, sr.codeNode, sr.codeResult = codeEntry, codeMember, codeNode, codeResult
 	sr.codeSubscriber, sr.codeCursor = codeSubscriber, codeCursor
+	// Stored data: the records of earlier versions have fewer fields, and some kinds of them are missing.
 	if version < 7 {
 		sr.codeSubscriber, sr.codeCursor = codeSubscriber6, codeCursor6
 	}

@@ -17,6 +17,7 @@ func (v *View) Persist(w io.Writer) error {
 	sw.write([]byte(snapshotMagic))
 	sw.write([]byte{v.format + versionOfFormat0})
 	entry, member, result, subscriber, cursor := codeEntry, codeMember, codeResult, codeSubscriber, codeCursor
+	// Stored data: a node can take a snapshot of an old directory before the format rises.
 	if v.format < 3 {
 		subscriber, cursor = codeSubscriber6, codeCursor6
 	}

@@ -34,7 +34,7 @@ func (t *txn) note(c Change) {
 	if t.changes != nil {
 		*t.changes = append(*t.changes, c)
 	}
-	if t.format > 0 && c.Kind.isRecorded() {
+	if t.format > 0 && c.Kind.isRecorded() { // Stored data: a state of format 0 has no history.
 		t.history.add(c)
 		t.recorded++
 	}

@@ -62,7 +62,7 @@ func (a admin) Backup(ctx context.Context, events bool) (io.WriterTo, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &backups.Backup{View: v.Portable(), Saved: time.Now()}, nil // "ns export" decodes it, and may be of any release
+	return &backups.Backup{View: v.Portable(), Saved: time.Now()}, nil
 }
 
 // BackupStates implements [nameserver.StateBackuper].

@@ -1,4 +1,6 @@
 // Package backups reads and writes backup files, and saves them on a schedule.
+//
+// It is a part of the product, and its API may change in any release.
 package backups
 
 import (
@@ -62,12 +64,13 @@ type Info struct {
 //	8 bytes   backupEnd, without which the file was cut off
 //	32 bytes  SHA-256 of all bytes before
 //
-// With [Info].OnlyStates the events begin with onlyStatesMark.  Earlier releases skip that, and restore
-// the backup as a full one whose other topics are empty.
+// With [Info].OnlyStates the events begin with onlyStatesMark.
 //
 // A backup without any events begins with bareMagic, and has nothing between the snapshot and
 // backupEnd.  The last byte of the magic is the version.  Every version ends with backupEnd and the
 // checksum, so that damage can be distinguished from a newer version.
+//
+// Stored data: up to release 0.5, each backup without events has that form, also if it had replicated objects.
 const (
 	backupMagic = "pyrobak\x02"
 	bareMagic   = "pyrobak\x01"

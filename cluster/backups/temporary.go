@@ -12,7 +12,7 @@ import (
 )
 
 // abandonedAfter is how long a temporary file must be unchanged to count as left by a crash.  A missing
-// lock is no proof: release 0.7 takes none, and some file systems do not show it to other machines.
+// lock is no proof: some file systems do not show it to other machines.
 const abandonedAfter = time.Hour
 
 // temporaryName matches the name of the file that [Save] writes first, and captures the final name.

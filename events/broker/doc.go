@@ -47,4 +47,6 @@
 // Acknowledgements are in the replicated state, so the next leader redelivers only what is
 // unacknowledged. So are the times of events that are delayed, retried or requeued, which take no
 // room at the leader until they are due.
+//
+// It is a part of the product, and its API may change in any release.
 package broker

@@ -13,4 +13,6 @@
 //   - [AdminServant] is the object through which operators administer the cluster.
 //
 // The first three work only while the node is the leader.
+//
+// It is a part of the product, and its API may change in any release.
 package nameserver

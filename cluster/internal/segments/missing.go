@@ -291,8 +291,7 @@ func (f *Files) Fill(id ID, offset uint64, b []byte) error {
 // ErrMissing means that the node which was asked for events lacks them too.
 var ErrMissing = errors.New("segments: missing here, too")
 
-// Part returns bytes of a segment for another node.  It refuses bytes that are known to be wrong,
-// because earlier versions write them over their own copy without a check.
+// Part returns bytes of a segment for another node.  It refuses bytes that are known to be wrong.
 func (f *Files) Part(id ID, p Span) ([]byte, error) {
 	if slices.ContainsFunc(f.lacks(id), func(g gap) bool { return g.From < p.To && p.From < g.To }) {
 		return nil, ErrMissing

@@ -51,7 +51,7 @@ func (r *Repairer) download(ctx context.Context, from, topic string, id ID, part
 			if errors.Is(err, ErrMissing) {
 				missing, q.damaged = err, true
 				if err = r.ask(ctx, from, q, b); ctx.Err() == nil {
-					continue // earlier versions refuse such a request
+					continue // damaged bytes are only a help, so a failure to get them changes nothing
 				}
 			}
 			if err != nil {

@@ -15,8 +15,9 @@ import (
 var errChecksum = errors.New("damaged")
 
 // sealedStore adds a checksum to all that it writes to a store, and verifies it when it reads:
-// bbolt has none.  Data without a checksum was written by an earlier version.  Earlier versions can
-// read what sealedStore writes.
+// bbolt has none.
+//
+// Stored data: early releases wrote no checksums, so data without one is accepted.
 type sealedStore struct {
 	Backend
 	// Check, if not nil, validates the data of each command that is read, even without a checksum.

@@ -29,8 +29,7 @@ const (
 	TopicsDir     = "topics"     // see the package segments
 
 	identityFormat = 1
-	// Names of the log stores in node.json.  Releases know both, so they read the log completely or
-	// refuse the directory.
+	// Stored data: these are the names of the log stores in node.json, so they must not change.
 	boltLogName = "boltdb"
 	walLogName  = "boltdb+journal"
 

@@ -6,8 +6,10 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 )
 
-// Raft's keys for its last vote.  Release 541cb90b keeps both parts under joinedVote instead: 8 bytes
-// of term, big endian, and the candidate.
+// Raft's keys for its last vote.
+//
+// Stored data: release 0.2 kept both parts under joinedVote instead: 8 bytes of term, big endian, and
+// the candidate.
 const (
 	voteTerm      = "LastVoteTerm"
 	voteCandidate = "LastVoteCand"
@@ -17,9 +19,8 @@ const (
 // migrateVote moves a joined vote to raft's own keys.  Without that the node would forget the vote,
 // and could cast a second one in the same term.
 //
-// The joined vote is cleared last, so a crash only repeats the migration.  It must be cleared: after
-// a downgrade it would hide the votes that were cast since.  Release 541cb90b reads raft's keys when
-// it is empty.
+// The joined vote is cleared last, so a crash only repeats the migration.  It must be cleared, or the
+// next start would replace the votes that were cast since.
 func (s *Log) migrateVote() error {
 	vote, err := s.Get([]byte(joinedVote))
 	if err != nil && err != raftboltdb.ErrKeyNotFound {

@@ -37,7 +37,7 @@ type limits struct {
 // defaultLimits has room for what compaction leaves in the log of a node with many events.
 var defaultLimits = limits{fileBytes: 4 << 20, files: 32}
 
-// minFiles is how many files a closed journal has.  Earlier versions refuse one with more.
+// minFiles is how many files a closed journal has.
 const minFiles = 2
 
 // Log is raft's log, with the newest entries in the write-ahead log and the older ones in the
