@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"net"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
+	"github.com/coreos/go-systemd/v22/daemon"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
@@ -17,7 +19,6 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/openfiles"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	gatewaycmd "github.com/pyro-cluster/pyro-cluster/internal/cli/gateway"
-	"github.com/pyro-cluster/pyro-cluster/internal/cli/sdnotify"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/conductor"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/memory"
 	"github.com/pyro-cluster/pyro-cluster/server"
@@ -98,7 +99,7 @@ to standard error.`,
 				return err
 			}
 			cfg.TracerProvider = e.Traces.LogTo(cfg.Logger).Provider()
-			return runServer(cmd, cfg, sdnotify.Service(e.Machine.Variables["NOTIFY_SOCKET"]))
+			return runServer(cmd, cfg)
 		},
 	}
 	f.add(cmd)
@@ -190,7 +191,7 @@ const unitStopTimeout = 30 * time.Second
 
 // runServer runs a node until the command's context ends, and reports its state to standard output
 // and to systemd.
-func runServer(cmd *cobra.Command, cfg server.Config, service sdnotify.Service) error {
+func runServer(cmd *cobra.Command, cfg server.Config) error {
 	if err := markFixedPorts(cfg.DataDir); err != nil {
 		return err
 	}
@@ -198,32 +199,32 @@ func runServer(cmd *cobra.Command, cfg server.Config, service sdnotify.Service) 
 	defer done()
 	var n *server.Node
 	printReady := sync.OnceFunc(func() { fmt.Fprintln(cmd.OutOrStdout(), "ready") })
+	notify := func(state string) {
+		if _, err := daemon.SdNotify(false, state); err != nil {
+			cfg.Logger.Warn("cannot notify the service manager", "error", err)
+		}
+	}
 	cfg.OnStateChange = func(state server.State, reason error) {
-		var err error
 		switch state {
 		case server.StateServing:
 			loaded()
 			fmt.Fprintf(cmd.OutOrStdout(), "URI = %s\n", n.URI()) // pyro5-ns prints the same line
 			// systemd must not wait for a quorum, which may be started later.
-			err = service.Ready("not ready: no leader yet")
+			notify(daemon.SdNotifyReady + "\nSTATUS=not ready: no leader yet")
 		case server.StateReady:
-			err = service.Status("ready")
+			notify("STATUS=ready")
 			printReady()
 		case server.StateNotReady:
-			err = service.Status("not ready: " + reason.Error())
+			// systemd would take a second line for another assignment.
+			notify("STATUS=not ready: " + strings.ReplaceAll(reason.Error(), "\n", "; "))
 		case server.StateStopping:
-			err = service.Stopping()
-		}
-		if err != nil {
-			cfg.Logger.Warn("cannot notify the service manager", "error", err)
+			notify(daemon.SdNotifyStopping)
 		}
 	}
 	if cfg.QuorumWait > 0 {
 		// Without more time, systemd would kill the node while the others still need its vote.
 		cancel := context.AfterFunc(cmd.Context(), func() {
-			if err := service.ExtendTimeout(cfg.QuorumWait + unitStopTimeout); err != nil {
-				cfg.Logger.Warn("cannot notify the service manager", "error", err)
-			}
+			notify(fmt.Sprintf("EXTEND_TIMEOUT_USEC=%d", (cfg.QuorumWait + unitStopTimeout).Microseconds()))
 		})
 		defer cancel()
 	}

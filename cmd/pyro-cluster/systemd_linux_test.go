@@ -14,18 +14,17 @@ import (
 
 // TestSystemd follows the notifications of a node from its start to its end.
 func TestSystemd(t *testing.T) {
-	t.Parallel()
 	socket, err := net.ListenPacket("unixgram", "") // in the abstract namespace
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer socket.Close()
 	socket.SetDeadline(time.Now().Add(deadline))
-	machine := env.Machine{Variables: map[string]string{"NOTIFY_SOCKET": socket.LocalAddr().String()}}
+	t.Setenv("NOTIFY_SOCKET", socket.LocalAddr().String())
 	ctx, stop := context.WithCancel(t.Context())
 	args := append(oneNode(t.TempDir()), "--quorum-wait", "10m")
 	stopped := make(chan error, 1)
-	go func() { stopped <- run(ctx, machine, args, strings.NewReader(""), io.Discard, io.Discard) }()
+	go func() { stopped <- run(ctx, env.Machine{}, args, strings.NewReader(""), io.Discard, io.Discard) }()
 	defer func() {
 		stop()
 		if err := <-stopped; err != nil {
