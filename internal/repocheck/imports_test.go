@@ -19,35 +19,37 @@ type layerRule struct {
 	from, notTo, butOnly string // patterns, separated by spaces; butOnly has the exceptions to notTo
 }
 
-// helpers is the pattern for [isHelper].
-const helpers = "internal/*"
+const (
+	// libraries are the packages that run in users' programs.
+	libraries = "acl/... agents/... core/... events/... failover/... gateway/... metrics/... naming/... replica/... tracing/..."
+	// product is all that the program and the libraries are made of.
+	product = libraries + " cluster/... cmd/... fsm/... loadtest/... server/... " +
+		"internal/base/... internal/cli/... internal/client/... internal/loadtest/... internal/node/..."
+)
 
 var layerRules = []layerRule{
-	{"the object layer knows nothing above it", "core/...", "...", "core/... internal/*"},
+	{"the object layer knows nothing above it", "core/...", "...", "core/... internal/base/..."},
 	{"the state machine is a pure function", "fsm/...", "...", "fsm/..."},
-	{"failover finds members through an interface", "failover/...", "...", "failover/... core/... internal/*"},
-	{"consensus knows neither Pyro's protocol nor the services", "cluster/...", "...", "cluster/... fsm internal/*"},
-	{"the name server sees its store through an interface", "naming/...", "...", "naming/... core/... failover fsm internal/* internal/client/... internal/testutil/..."},
-	{"events need no name server, and see their store through an interface", "events/...", "...", "events/... core/... failover fsm internal/* internal/client/... internal/testutil/..."},
-	{"what is built on the clients knows no node", "acl/... agents/... console/... gateway/... loadtest/... metrics replica/... tracing/...", "cluster/... internal/node/nodemetrics", ""},
-	{"only the command line, tests and examples assemble a node", "acl/... agents/... cluster/... console/... gateway/... loadtest/... metrics/... replica/... tracing/...", "server/...", ""},
-	{"shared helpers are leaves, though errcode needs Python's exceptions", helpers, "...", helpers + " core/python core/internal/..."},
-	{"the libraries need no part of a node or of the command line", "acl/... agents/... cluster/... core/... events/... failover/... fsm/... gateway/... metrics naming/... replica/... tracing/...", "internal/node/...", ""},
-	{"only the command line uses its parts", "acl/... agents/... cluster/... console/... core/... events/... failover/... gateway/... internal/client/... internal/node/... metrics/... naming/... replica/... server tracing/...", "internal/cli/...", ""},
+	{"failover finds members through an interface", "failover/...", "...", "failover/... core/... internal/base/..."},
+	{"consensus knows neither Pyro's protocol nor the services", "cluster/...", "...", "cluster/... fsm internal/base/..."},
+	{"the name server sees its store through an interface", "naming/...", "...", "naming/... core/... failover fsm internal/base/... internal/client/... internal/testutil/..."},
+	{"events need no name server, and see their store through an interface", "events/...", "...", "events/... core/... failover fsm internal/base/... internal/client/... internal/testutil/..."},
+	{"a client does not compile its server", "acl/... agents/... events gateway/... metrics/... naming replica/... tracing/...", "events/broker naming/nameserver", ""},
+	{"what is built on the clients knows no consensus", libraries + " loadtest/... internal/loadtest/...", "cluster/...", ""},
+	{"only the command line, tests and examples assemble a node", libraries + " loadtest/... internal/loadtest/... internal/node/...", "server/...", ""},
 	{"the guest library is compiled into every agent", "agents/agent", "...", ""},
 	{"the ledger judges the product, and shares no code with it", "internal/loadtest/ledger", "...", ""},
 	{"nothing imports the command line", "...", "cmd/...", ""},
 	{"the product does not depend on its examples", "...", "examples/...", ""},
-	{"only tests and tools use the test suites and the release tools", "acl/... agents/... cluster/... cmd/... console/... core/... events/... failover/... gateway/... loadtest/... metrics/... naming/... replica/... server/... tracing/...", "internal/e2e/... internal/release/...", ""},
-}
 
-// isHelper reports whether a package lies in a group of helpers, or directly in internal/ without being a suite.
-func isHelper(pkg string) bool {
-	name, ok := strings.CutPrefix(pkg, "internal/")
-	if group, _, isNested := strings.Cut(name, "/"); isNested {
-		return ok && slices.Contains([]string{"protocol", "sys", "text", "wait"}, group)
-	}
-	return ok && !slices.Contains([]string{"e2e", "repocheck"}, name)
+	// The folders of internal/, as in the table of ARCHITECTURE.md.
+	{"internal/base has only leaves, though some need Python's values", "internal/base/...", "...", "internal/base/... core/python core/internal/..."},
+	{"internal/client lies below the clients that share it", "internal/client/...", "...", "internal/client/... internal/base/... core/... failover"},
+	{"no library needs a part of a node", libraries, "internal/node/...", ""},
+	{"only the load tester and the command line use internal/loadtest", libraries + " server/... internal/node/...", "internal/loadtest/...", ""},
+	{"only the command line uses internal/cli", libraries + " loadtest/... server internal/loadtest/... internal/node/...", "internal/cli/...", ""},
+	{"only tests and tools use the suites and the release tools", product, "internal/e2e/... internal/release/...", ""},
+	{"only tests use internal/testutil", "cmd/...", "internal/testutil/...", ""},
 }
 
 // forbids reports whether the rule forbids an import.  Imports within one pattern of notTo, as from
@@ -62,7 +64,7 @@ func (r layerRule) forbids(from, to string) bool {
 func matches(patterns, pkg string) bool {
 	return slices.ContainsFunc(strings.Fields(patterns), func(pattern string) bool {
 		tree, isTree := strings.CutSuffix(pattern, "...")
-		return pkg == pattern || pattern == helpers && isHelper(pkg) || isTree && strings.HasPrefix(pkg+"/", tree)
+		return pkg == pattern || isTree && strings.HasPrefix(pkg+"/", tree)
 	})
 }
 
