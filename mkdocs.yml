@@ -136,7 +136,6 @@ nav:
           - kubernetes-operations.md
           - replicated-operations.md
           - upgrading.md
-          - upgrading-older.md
           - backup.md
           - clocks.md
       - Watch:
