@@ -173,7 +173,7 @@ func TestChangeLogNamesClient(t *testing.T) {
 		t.Error("removed a node that is not there")
 	}
 	const who = ` client=127.0.0.1:\d+ principal=joe call_id=ab0{30}\n`
-	want := `^\S+ level=INFO msg=change action=register name=a uri=PYRO:o@h:1 revision=1` + who +
+	want := `^\S+ level=INFO msg=change action=register name=a uri=PYRO:o@h:1 revision=2` + who +
 		`\S+ level=INFO msg=change action="transfer leadership" peer=n2` + who +
 		`\S+ level=INFO msg=change action="remove node" peer=n3` + who +
 		`\S+ level=INFO msg=change action="remove node" peer=unknown error=".*unknown node"` + who + `$`

@@ -243,10 +243,6 @@ func TestTimeLeft(t *testing.T) {
 	if left, err := c.TimeLeft(ctx, ""); !errors.Is(err, python.ValueError) {
 		t.Errorf("no id: got %v, %v, want a ValueError", left, err)
 	}
-	store.Fail(errors.ErrUnsupported)
-	if left, err := c.TimeLeft(ctx, "l"); !errors.Is(err, ErrOldNodes) {
-		t.Errorf("a leader of an earlier version: got %v, %v, want %v", left, err, ErrOldNodes)
-	}
 
 	d := namingtest.Listen(t, core.DaemonOptions{})
 	old := nameserver.NewServer(store, nameserver.ServerOptions{}).Servant()

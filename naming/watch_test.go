@@ -202,9 +202,11 @@ func TestWatchWaitsForNodes(t *testing.T) {
 func TestWatchForgotten(t *testing.T) {
 	t.Parallel()
 	store := newFakeStore()
+	store.State = fsm.New() // Stored data: a state of format 0 has no history.
 	for range 3 {
 		store.Do(t, registerAs("a"))
 	}
+	store.Do(t, fsm.Command{Kind: fsm.KindSetFormat, Format: fsm.Format}) // the history begins here
 	c := newClient(t, ClientOptions{}, startNode(t, store).address)
 	for change, err := range c.Watch(t.Context(), WatchOptions{After: 2}) {
 		if !errors.Is(err, ErrForgotten) {

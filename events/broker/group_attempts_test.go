@@ -2,7 +2,6 @@ package broker_test
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"sync"
 	"testing"
@@ -10,7 +9,6 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
-	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/events/broker"
 	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
@@ -215,47 +213,5 @@ func TestScatteredFailures(t *testing.T) {
 		if got, _ := take(t, sub, 700); got[0] != 1 || got[699] != 1399 {
 			t.Errorf("got events %d to %d, want 1 to 1399", got[0], got[699])
 		}
-	})
-}
-
-// TestNodeWithoutReceipts: the client works with a node of an earlier release, which takes no
-// receipts and checks no offsets.
-func TestNodeWithoutReceipts(t *testing.T) {
-	t.Parallel()
-	inVirtualTime(t, func(t *testing.T, _ *events.Client, s *broker.Standalone, net *fakeNet) {
-		old := net.broker.Servant()
-		old.Methods = slices.DeleteFunc(old.Methods, func(m expose.Method) bool {
-			return m.Name == "confirm_receipt" || m.Name == "subscription_problems"
-		})
-		for i := range old.Methods {
-			switch m := &old.Methods[i]; m.Name {
-			case "next_events":
-				m.Params = m.Params[:4]
-			case "open_subscription":
-				open := m.Func
-				m.Func = func(ctx context.Context, args []any) (any, error) {
-					delete(args[2].(map[string]any), "receipts")
-					return open(ctx, args)
-				}
-			case "purge_topic":
-				m.Func = func(context.Context, []any) (any, error) { return 20, nil }
-			}
-		}
-		defer net.Serve("old:9090", old).Cut()
-		c := net.client("old:9090")
-		defer c.Close()
-		mustCreate(t, c, "t", events.TopicOptions{})
-		appendMany(t, c, 20)
-		if _, err := c.Purge(t.Context(), "t", 22); !errors.Is(err, events.ErrOffsetOutOfRange) {
-			t.Errorf("purge beyond the end: got %v", err)
-		}
-		sub := mustSubscribeDurable(t, c, "x", events.DurableOptions{From: 1})
-		defer sub.Close()
-		seen := 0
-		consume(t, sub, func(events.Event) bool { seen++; return true })
-		if next := cursorOf(s, "x").Next; seen != 20 || next != 21 {
-			t.Errorf("got %d deliveries and %d as the next offset, want 20 and 21", seen, next)
-		}
-		wantProblems(t, c)
 	})
 }

@@ -26,12 +26,12 @@ func TestChangeLog(t *testing.T) {
 			args   []any
 			want   string
 		}{
-			{"register", []any{"a", uri1}, "action=register name=a uri=" + uri1 + " revision=1"},
-			{"set_metadata", []any{"a", []any{"x", "y"}}, `action=set_metadata name=a tags="x, y" revision=2`},
-			{"join", []any{"g", uri2}, "action=join group=g member=" + uri2 + " uri=" + uri2 + " revision=3"},
-			{"leave", []any{"g", uri2}, "action=leave group=g member=" + uri2 + " count=1 revision=4"},
+			{"register", []any{"a", uri1}, "action=register name=a uri=" + uri1 + " revision=2"},
+			{"set_metadata", []any{"a", []any{"x", "y"}}, `action=set_metadata name=a tags="x, y" revision=3`},
+			{"join", []any{"g", uri2}, "action=join group=g member=" + uri2 + " uri=" + uri2 + " revision=4"},
+			{"leave", []any{"g", uri2}, "action=leave group=g member=" + uri2 + " count=1 revision=5"},
 			{"leave", []any{"g", uri2}, ""}, // changes nothing
-			{"remove", []any{"a"}, "action=remove name=a count=1 revision=6"},
+			{"remove", []any{"a"}, "action=remove name=a count=1 revision=7"},
 			{"remove", []any{nil, nil, "x.*"}, ""},
 		}
 		for _, step := range steps {
@@ -47,8 +47,8 @@ func TestChangeLog(t *testing.T) {
 		if results, err := s.methods["register"].Together(t.Context(), batch); len(results) != 7 || err == nil {
 			t.Errorf("a batch: got %v, %v, want the eighth name to be refused", results, err)
 		}
-		if got := lines(); len(got) != 1 || !strings.HasSuffix(got[0], `action=register name="b1, b2, b3, b4, b5 and 2 more" count=7 revision=7`) {
-			t.Errorf("a batch: got %q, want one line with the number of names", got)
+		if got := lines(); len(got) != 5 || !strings.HasSuffix(got[4], "action=register name=b5 uri="+uri1+" revision=9") {
+			t.Errorf("a batch: got %q, want a line for each name, until there are ten in all", got)
 		}
 		time.Sleep(2 * changeLogWindow)
 		lines()

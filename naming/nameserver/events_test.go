@@ -37,7 +37,7 @@ func TestEventServer(t *testing.T) {
 		{"a registration wins until it is removed", append([]step{
 			call("register", nil, protocol.EventsID, uriA, true, []any{"x"}),
 			call("lookup", python.Tuple{uri(uriA), python.Set{"x"}}, protocol.EventsID, true),
-			call("members", group(protocol.EventsID, 1, member(uriA, uriA, "", 1, true, "")), protocol.EventsID),
+			call("members", group(protocol.EventsID, 2, member(uriA, uriA, "", 1, true, "")), protocol.EventsID),
 			call("count", 2),
 			call("list", dict{protocol.EventsID: uriA, protocol.ObjectID: own}),
 			call("set_metadata", nil, protocol.EventsID, []any{"y"}),
@@ -49,7 +49,7 @@ func TestEventServer(t *testing.T) {
 		{"a group wins too", append([]step{
 			call("join", "m", protocol.EventsID, uriA, "m"),
 			call("lookup", uri(uriA), protocol.EventsID),
-			call("members", group(protocol.EventsID, 1, member("m", uriA, "", 1, true, "")), protocol.EventsID),
+			call("members", group(protocol.EventsID, 2, member("m", uriA, "", 1, true, "")), protocol.EventsID),
 			call("leave", true, protocol.EventsID, "m"),
 		}, madeUp...)},
 	}
@@ -85,11 +85,11 @@ func TestEventServersOfAllNodes(t *testing.T) {
 		change func()
 		want   dict
 	}{
-		{"no node is known yet", func() {}, group(protocol.EventsID, 0, alone)},
-		{"this node", put("1", "n1:9090"), group(protocol.EventsID, 1, alone)},
-		{"another", put("2", "n2:9090"), group(protocol.EventsID, 2, alone, other)},
-		{"one without an address", put("3", ""), group(protocol.EventsID, 3, alone, other)},
-		{"the other is removed", func() { s.store.Do(t, fsm.Command{Kind: fsm.KindRemoveNode, Node: fsm.Node{ID: "2"}}) }, group(protocol.EventsID, 4, alone)},
+		{"no node is known yet", func() {}, group(protocol.EventsID, 1, alone)},
+		{"this node", put("1", "n1:9090"), group(protocol.EventsID, 2, alone)},
+		{"another", put("2", "n2:9090"), group(protocol.EventsID, 3, alone, other)},
+		{"one without an address", put("3", ""), group(protocol.EventsID, 4, alone, other)},
+		{"the other is removed", func() { s.store.Do(t, fsm.Command{Kind: fsm.KindRemoveNode, Node: fsm.Node{ID: "2"}}) }, group(protocol.EventsID, 5, alone)},
 	}
 	for _, st := range steps {
 		st.change()

@@ -183,7 +183,7 @@ func TestProber(t *testing.T) {
 		if m := b.health(t, "g", "alive"); m.Health != fsm.Alive {
 			t.Errorf("the living: got %+v, want alive", m)
 		}
-		if got := b.store.State.View().Revision(); got != 3+2 {
+		if got := len(b.store.Commands()); got != 3+2 {
 			t.Errorf("commands: got %d, want 3 joins and 2 verdicts: what stays as it is needs none", got)
 		}
 
@@ -528,8 +528,8 @@ func TestSilencesBeforeATimeWithoutMajority(t *testing.T) {
 		time.AfterFunc(900*time.Millisecond, func() { b.store.Fail(namingtest.ErrDown) }) // after two probes
 		time.AfterFunc(3*time.Second, func() { b.store.Fail(nil); b.set("a", nil) })
 		b.run(t, 10*time.Second)
-		if got := b.store.State.View().Revision(); got != 1 {
-			t.Errorf("got %d verdicts, want none", got-1)
+		if got := b.store.State.View().Revision(); got != 2 {
+			t.Errorf("got %d verdicts, want none", got-2)
 		}
 	})
 }
@@ -620,12 +620,12 @@ func TestVerdictsShareCommands(t *testing.T) {
 		r.setDefaults(newProbeClient(r.Proxy))
 		for i := range 100 {
 			b.join(t, "g", fmt.Sprint(i))
-			r.verdicts <- fsm.Verdict{Group: "g", Member: fmt.Sprint(i), Joined: uint64(i + 1), Health: fsm.Suspect}
+			r.verdicts <- fsm.Verdict{Group: "g", Member: fmt.Sprint(i), Joined: uint64(i + 2), Health: fsm.Suspect}
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		r.write(ctx)
-		if c := b.store.Last(t); len(c.Verdicts) != 100 || b.store.State.View().Revision() != 101 {
+		if c := b.store.Last(t); len(c.Verdicts) != 100 || b.store.State.View().Revision() != 102 {
 			t.Errorf("got a command with %d verdicts and revision %d, want 100 in one", len(c.Verdicts), b.store.State.View().Revision())
 		}
 	})

@@ -290,19 +290,19 @@ func TestRules(t *testing.T) {
 			fails("members", python.NamingError, "unknown name: g", "g"),
 			fails("members", python.TypeError, "group must be a str", nil),
 			call("register", nil, "a", uriA),
-			call("members", group("a", 1, member(uriA, uriA, "", 1, true, "")), "a"),
+			call("members", group("a", 2, member(uriA, uriA, "", 1, true, "")), "a"),
 			call("members", group(protocol.ObjectID, 0, member(own, own, "", 1, true, "")), protocol.ObjectID),
 		}},
 		{"members", []step{
 			call("join", "m2", "g", uriB, "m2", "z", int64(2)),
 			call("join", "m1", "g", uriA, "m1"),
-			call("members", group("g", 2, member("m1", uriA, "", 1, true, ""), member("m2", uriB, "z", 2, true, "")), "g"),
+			call("members", group("g", 3, member("m1", uriA, "", 1, true, ""), member("m2", uriB, "z", 2, true, "")), "g"),
 		}},
 		{"the tag of a group", []step{
 			call("register", nil, "one", uriA, false, []any{"group:g", "x"}),
 			call("register", nil, "two", uriB, false, []any{"group:g"}),
 			call("count", 4),
-			call("members", group("g", 2, member("one", uriA, "", 1, true, ""), member("two", uriB, "", 1, true, "")), "g"),
+			call("members", group("g", 3, member("one", uriA, "", 1, true, ""), member("two", uriB, "", 1, true, "")), "g"),
 			call("remove", 1, "one"),
 			call("lookup", uri(uriB), "g"),
 			call("set_metadata", nil, "two", nil),
@@ -549,7 +549,7 @@ func TestRegisterSafeIsAtomic(t *testing.T) {
 }
 
 // TestRegisterTogether: the registrations of a batch share one command, and end with the first that
-// is refused.
+// is refused.  A second command then registers the names before it.
 func TestRegisterTogether(t *testing.T) {
 	t.Parallel()
 	own := args(protocol.ObjectID, uriA, false, nil, nil)
@@ -561,9 +561,9 @@ func TestRegisterTogether(t *testing.T) {
 		commands int
 	}{
 		{"all", [][]any{args("a", uriA, false, nil, nil), args("b", uriA, true, nil, nil), args("a", uriB, false, nil, nil)}, 3, "", 1},
-		{"refused", [][]any{args("a", uriA, false, nil, nil), args("taken", uriA, true, nil, nil), args("never", uriA, false, nil, nil)}, 1, "name already registered: taken", 1},
+		{"refused", [][]any{args("a", uriA, false, nil, nil), args("taken", uriA, true, nil, nil), args("never", uriA, false, nil, nil)}, 1, "name already registered: taken", 2},
 		{"no group", [][]any{args("a", uriA, false, nil, nil), args("b", uriA, false, []any{"group:" + protocol.ObjectID}, nil)}, 1,
-			"cannot join group: the name is registered as a single object: " + protocol.ObjectID, 1},
+			"cannot join group: the name is registered as a single object: " + protocol.ObjectID, 2},
 		{"bad argument", [][]any{args("a", uriA, false, nil, nil), args("b", 5, false, nil, nil), args("never", uriA, false, nil, nil)}, 1, "", 1},
 		{"the name server", [][]any{args("a", uriA, false, nil, nil), own, args("b", uriA, false, nil, nil)}, 3, "", 2},
 		{"the name server, refused", [][]any{own, args(protocol.ObjectID, uriA, true, nil, nil)}, 1, "name already registered: " + protocol.ObjectID, 0},

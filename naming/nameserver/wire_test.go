@@ -57,7 +57,7 @@ func TestWire(t *testing.T) {
 			check(call("yplookup", nil, tags, false), dict{"a": uriA})
 			check(call("set_metadata", "b", []any{}), nil)
 			check(call("join", "g", "PYRO:o@h:1", python.Kwargs{"member": "m", "weight": 2}), "m")
-			check(call("members", "g"), dict{"name": "g", "version": int64(5), "members": []any{
+			check(call("members", "g"), dict{"name": "g", "version": int64(6), "members": []any{
 				dict{"id": "m", "uri": "PYRO:o@h:1", "zone": "", "weight": int64(2), "alive": true, "reason": "", "standby": false}}})
 			check(call("leave", "g", "m"), true)
 			check(call("remove", "a"), int64(1))

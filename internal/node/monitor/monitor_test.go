@@ -419,7 +419,9 @@ func TestConditions(t *testing.T) {
 		})
 	}
 	for _, k := range diagnosis.Kinds {
-		if !covered[k.Name] {
+		// A node can hold a format only if it knows a newer one than the lowest.
+		isImpossible := k.Name == diagnosis.FormatHeld && fsm.Format == fsm.MinFormat
+		if !covered[k.Name] && !isImpossible {
 			t.Errorf("no row for %s", k.Name)
 		}
 	}

@@ -151,13 +151,14 @@ func (s *Store) Suspect(t *testing.T, group, member string) {
 	}})
 }
 
-// NewStore returns an empty store of the latest format.  prepare is nameserver.Prepare, which this package
-// cannot import because the tests of nameserver import it.
+// NewStore returns an empty store of the latest format, at revision 1.  prepare is nameserver.Prepare, which
+// this package cannot import because the tests of nameserver import it.
 func NewStore(prepare func(*fsm.View, fsm.Command) (fsm.Command, error)) *Store {
 	s := &Store{State: fsm.New(), prepare: prepare}
 	if _, err := s.Apply(context.Background(), fsm.Command{Kind: fsm.KindSetFormat, Format: fsm.Format}); err != nil {
 		panic(err)
 	}
+	s.commands = nil
 	return s
 }
 

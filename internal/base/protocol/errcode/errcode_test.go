@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
 // pinned is what clients in the field rely on.  Add rows, and never change one.
@@ -76,12 +75,5 @@ func TestErrorsWithoutCode(t *testing.T) {
 		if got := Of(err); got != want {
 			t.Errorf("%v: code %q, want %q", err, got, want)
 		}
-	}
-}
-
-// A node recognizes an older leader by this text, in the error of a forwarded command.
-func TestUnknownCommandIsPinned(t *testing.T) {
-	if got := fsm.ErrUnknownCommand.Error(); got != "fsm: unknown command" {
-		t.Error(got)
 	}
 }
