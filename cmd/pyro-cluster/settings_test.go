@@ -160,7 +160,7 @@ func TestNodeOfThisMachine(t *testing.T) {
 		{"installed.yaml", "config check DIR/suggested.yaml", 0, "a node can start with these settings", ""},
 		{"wrong.yaml", "config check", 2, "", "pyro-cluster: config check: --expect 3 without --join: name the nodes that form the cluster with --join\n"},
 		{"missing.yaml", "config check", 2, "", "pyro-cluster: config check: stat " + dir + "/missing.yaml: no such file or directory: name the file to check\n"},
-		{"", "contract help", 0, "pyro-cluster contract COMMAND", ""},
+		{"", "contract --help", 0, "pyro-cluster contract COMMAND", ""},
 		{"", "contract dif a b", 2, "", "pyro-cluster: contract: unknown command \"dif\": did you mean \"diff\"?\n"},
 		{"missing.yaml", "config chekc", 2, "", "pyro-cluster: config: unknown command \"chekc\": did you mean \"check\"?\n"},
 		{"missing.yaml", "config show node.yaml", 2, "", "pyro-cluster: config show: unknown command \"node.yaml\": for the settings in a file, give \"server --config FILE\"\n"},

@@ -13,8 +13,8 @@ import (
 )
 
 // onlyJSON has the packages whose json tags are for files, pages and output, and never meet a Pyro call.
-const onlyJSON = "cluster/internal/storage cmd/... internal/base/protocol/jobview internal/node/diagnosis " +
-	"loadtest/internal/pyclient loadtest/bench/internal/peer internal/loadtest/report"
+const onlyJSON = "cluster/internal/storage cmd/... internal/base/protocol/jobview internal/cli/... " +
+	"internal/node/diagnosis loadtest/internal/pyclient loadtest/bench/internal/peer internal/loadtest/report"
 
 // A user cannot add a pyro tag to our types, so none of them may cause package python's warning about
 // json tags.  The test reads the source, since no run sends every type.
