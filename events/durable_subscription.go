@@ -268,7 +268,9 @@ func (s *DurableSubscription) openAt(ctx context.Context, node python.URI, optio
 	options["worker"] = workerName()
 	options["running"] = protocol.AppendHolds(nil, running)
 	err = conn.proxy.Call(ctx, "open_subscription", &answer, s.topic, s.name, options, protocol.AppendRanges(nil, protocol.RangesOf(held)))
-	if err == nil && answer.Key != "" {
+	// A new or restored cluster of release 0.10 has no token, and counts no attempts, until its log
+	// format rises.  The caller then tries again.
+	if err == nil && answer.Key != "" && answer.Group != "" {
 		retained, err := protocol.ParseRanges(answer.Held)
 		conn.key, conn.group = answer.Key, answer.Group
 		s.resume(conn, retained, sent)

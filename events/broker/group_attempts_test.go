@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/events/broker"
 	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
@@ -212,6 +213,35 @@ func TestScatteredFailures(t *testing.T) {
 		defer sub.Close()
 		if got, _ := take(t, sub, 700); got[0] != 1 || got[699] != 1399 {
 			t.Errorf("got events %d to %d, want 1 to 1399", got[0], got[699])
+		}
+	})
+}
+
+// A new or restored cluster of release 0.10 sends no token until its log format has risen.
+func TestSubscriberWaitsForToken(t *testing.T) {
+	t.Parallel()
+	inVirtualTime(t, func(t *testing.T, _ *events.Client, _ *broker.Standalone, net *fakeNet) {
+		rises := time.Now().Add(2 * time.Second)
+		old := net.broker.Servant()
+		m := &old.Methods[slices.IndexFunc(old.Methods, func(m expose.Method) bool { return m.Name == "open_subscription" })]
+		open := m.Func
+		m.Func = func(ctx context.Context, args []any) (any, error) {
+			reply, err := open(ctx, args)
+			if err == nil && time.Now().Before(rises) {
+				delete(reply.(map[string]any), "group")
+			}
+			return reply, err
+		}
+		defer net.Serve("old:9090", old).Cut()
+		c := net.client("old:9090")
+		defer c.Close()
+		mustCreate(t, c, "t", events.TopicOptions{})
+		appendMany(t, c, 1)
+		sub := mustSubscribeDurable(t, c, "x", events.DurableOptions{From: 1})
+		defer sub.Close()
+		e, err := sub.Next(t.Context())
+		if early := time.Until(rises); err != nil || e.Attempt != 1 || early > 0 {
+			t.Errorf("got %+v, %v, %v before the format rises, want the first attempt after it", e, err, early)
 		}
 	})
 }
