@@ -221,7 +221,8 @@ func caFiles(path string) ([]string, error) {
 }
 
 // readCAs reads the CA certificates in a file or directory, and fails if there are none.
-// Like [x509.CertPool], it skips other content.  Damaged certificates are logged.
+// Like [x509.CertPool], it skips other content.  Damaged certificates, and damaged files in a
+// directory, are logged.
 func readCAs(path string, log *slog.Logger) ([]*x509.Certificate, error) {
 	files, err := caFiles(path)
 	if err != nil {
@@ -234,7 +235,11 @@ func readCAs(path string, log *slog.Logger) ([]*x509.Certificate, error) {
 			return nil, fmt.Errorf("core: TLS: CA certificates: %w", err)
 		}
 		if text, err = textfile.NormalizePEM(text); err != nil {
-			return nil, fmt.Errorf("core: TLS: %s: %w", name, err)
+			if name == path {
+				return nil, fmt.Errorf("core: TLS: %s: %w", name, err)
+			}
+			log.Warn("skipping a damaged file among the CA certificates", "file", name, "error", err)
+			continue
 		}
 		want := len(all) + strings.Count("\n"+string(text), "\n-----BEGIN CERTIFICATE-----")
 		for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {

@@ -55,3 +55,23 @@ func TestDamagedCAIsReported(t *testing.T) {
 		t.Errorf("got %v and the log %q, want a warning that names the file", err, &log)
 	}
 }
+
+func TestDamagedFileInCADirectory(t *testing.T) {
+	t.Parallel()
+	ca := testcert.New(t, "ca")
+	damaged := resave(t, ca.File, func(text string) string { return text[:100] + strings.Repeat("\x00", 100) })
+	if _, err := certs.Open(certs.Options{CA: damaged}); err == nil || !strings.Contains(err.Error(), damaged+": line 3: has a NUL") {
+		t.Errorf("the file alone: got %v, want an error that names it", err)
+	}
+	if err := os.Rename(damaged, filepath.Join(filepath.Dir(ca.File), "old.pem")); err != nil {
+		t.Fatal(err)
+	}
+	var log strings.Builder
+	files, err := certs.Open(certs.Options{CA: filepath.Dir(ca.File), Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, trusted := files.Certificates(); len(trusted) != 1 || !strings.Contains(log.String(), "old.pem") {
+		t.Errorf("got %d certificates and the log %q, want one, and a warning about old.pem", len(trusted), &log)
+	}
+}

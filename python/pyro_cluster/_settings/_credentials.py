@@ -138,7 +138,14 @@ class TLSFiles:
 
     def _load_cas(self, context: ssl.SSLContext) -> None:
         for path in self._ca_files():
-            for block in _read_pem(path):
+            try:
+                blocks = _read_pem(path)
+            except ValueError as error:
+                if path == self.ca:
+                    raise
+                log.warning("skipping a damaged file among the CA certificates: %s", error)
+                continue
+            for block in blocks:
                 if block.startswith("-----BEGIN CERTIFICATE-----"):
                     try:
                         context.load_verify_locations(cadata=block)

@@ -126,6 +126,13 @@ def test_damaged_pem_block_is_an_error(tmp_path, damage):
         _credentials.TLSFiles(tmp_path / "ca.pem", None, None, False).client()
 
 
+def test_damaged_file_in_a_ca_directory_is_skipped(tmp_path, caplog):
+    subprocess.run([_config.find_program(), "tls", "init", tmp_path], check=True, capture_output=True)
+    (tmp_path / "old.pem").write_bytes(b"-----BEGIN CERTIFICATE-----\nAA\0A\n-----END CERTIFICATE-----\n")
+    assert _credentials.TLSFiles(tmp_path, None, None, False).client().get_ca_certs()
+    assert "old.pem: a PEM block has a NUL" in caplog.text
+
+
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
 def test_secret_file_is_decoded_and_followed(monkeypatch, tmp_path, encoding):
     file = tmp_path / "secret"
