@@ -99,7 +99,11 @@ func startNameServer() (address string, stop func()) {
 	if err != nil {
 		log.Fatal(err)
 	}
-	server := nameserver.NewServer(&memory{state: fsm.New()}, nameserver.ServerOptions{URI: d.URI(naming.ObjectID)})
+	store := &memory{state: fsm.New()}
+	if _, err := store.Apply(context.Background(), fsm.Command{Kind: fsm.KindSetFormat, Format: fsm.Format}); err != nil {
+		log.Fatal(err)
+	}
+	server := nameserver.NewServer(store, nameserver.ServerOptions{URI: d.URI(naming.ObjectID)})
 	if _, err := d.Register(naming.ObjectID, server.Servant(), expose.Options{}); err != nil {
 		log.Fatal(err)
 	}

@@ -215,7 +215,11 @@ func (s *store) Apply(_ context.Context, c fsm.Command) (fsm.Result, error) {
 // nameServer runs a name server, and returns its address.
 func nameServer(t *testing.T) (node string, client *naming.Client) {
 	t.Helper()
-	p := serveObject(t, naming.ObjectID, nameserver.NewServer(&store{state: fsm.New()}, nameserver.ServerOptions{}).Servant())
+	s := &store{state: fsm.New()}
+	if _, err := s.Apply(t.Context(), fsm.Command{Kind: fsm.KindSetFormat, Format: fsm.Format}); err != nil {
+		t.Fatal(err)
+	}
+	p := serveObject(t, naming.ObjectID, nameserver.NewServer(s, nameserver.ServerOptions{}).Servant())
 	node = net.JoinHostPort(p.URI().Host, strconv.Itoa(p.URI().Port))
 	client, err := naming.NewClient([]string{node}, naming.ClientOptions{})
 	if err != nil {
