@@ -268,9 +268,13 @@ func (s *DurableSubscription) openAt(ctx context.Context, node python.URI, optio
 	options["worker"] = workerName()
 	options["running"] = protocol.AppendHolds(nil, running)
 	err = conn.proxy.Call(ctx, "open_subscription", &answer, s.topic, s.name, options, protocol.AppendRanges(nil, protocol.RangesOf(held)))
-	// A new or restored cluster of release 0.10 has no token, and counts no attempts, until its log
-	// format rises.  The caller then tries again.
-	if err == nil && answer.Key != "" && answer.Group != "" {
+	if err == nil && answer.Key != "" && answer.Group == "" {
+		// A new or restored cluster of release 0.10 has no token, and counts no attempts, until its log
+		// format rises. The caller then tries again, with a new session.
+		_ = conn.proxy.Call(ctx, "leave_subscription", nil, answer.Key)
+		err = errors.New(`events: the cluster's log format is too old for jobs: see "pyro-cluster cluster status"`)
+	}
+	if err == nil && answer.Key != "" {
 		retained, err := protocol.ParseRanges(answer.Held)
 		conn.key, conn.group = answer.Key, answer.Group
 		s.resume(conn, retained, sent)

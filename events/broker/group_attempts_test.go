@@ -3,6 +3,7 @@ package broker_test
 import (
 	"context"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -221,7 +222,7 @@ func TestScatteredFailures(t *testing.T) {
 func TestSubscriberWaitsForToken(t *testing.T) {
 	t.Parallel()
 	inVirtualTime(t, func(t *testing.T, _ *events.Client, _ *broker.Standalone, net *fakeNet) {
-		rises := time.Now().Add(2 * time.Second)
+		rises := time.Now().Add(15 * time.Second)
 		old := net.broker.Servant()
 		m := &old.Methods[slices.IndexFunc(old.Methods, func(m expose.Method) bool { return m.Name == "open_subscription" })]
 		open := m.Func
@@ -237,6 +238,10 @@ func TestSubscriberWaitsForToken(t *testing.T) {
 		defer c.Close()
 		mustCreate(t, c, "t", events.TopicOptions{})
 		appendMany(t, c, 1)
+		_, err := c.SubscribeDurable(t.Context(), "t", "x", events.DurableOptions{From: 1})
+		if err == nil || !strings.Contains(err.Error(), "log format is too old") {
+			t.Fatalf("before the format rises: got %v, want an error that names the cause", err)
+		}
 		sub := mustSubscribeDurable(t, c, "x", events.DurableOptions{From: 1})
 		defer sub.Close()
 		e, err := sub.Next(t.Context())
