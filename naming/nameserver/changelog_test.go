@@ -40,6 +40,7 @@ func TestChangeLog(t *testing.T) {
 				t.Errorf("%s%q: got %q, want %q", step.method, step.args, got, step.want)
 			}
 		}
+		time.Sleep(2 * changeLogWindow)
 		batch := [][]any{}
 		for _, name := range []string{"b1", "b2", "b3", "b4", "b5", "b6", "b7", "b1", "b8"} {
 			batch = append(batch, []any{name, uri1, true, nil, nil})
@@ -47,8 +48,8 @@ func TestChangeLog(t *testing.T) {
 		if results, err := s.methods["register"].Together(t.Context(), batch); len(results) != 7 || err == nil {
 			t.Errorf("a batch: got %v, %v, want the eighth name to be refused", results, err)
 		}
-		if got := lines(); len(got) != 5 || !strings.HasSuffix(got[4], "action=register name=b5 uri="+uri1+" revision=9") {
-			t.Errorf("a batch: got %q, want a line for each name, until there are ten in all", got)
+		if got := lines(); len(got) != 7 || !strings.HasSuffix(got[6], "action=register name=b7 uri="+uri1+" revision=9") {
+			t.Errorf("a batch: got %q, want a line for each name that was registered", got)
 		}
 		time.Sleep(2 * changeLogWindow)
 		lines()
