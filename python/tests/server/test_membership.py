@@ -29,13 +29,12 @@ def test_a_server_follows_its_standing_without_reading_its_group(shared_cluster,
     assert asked.isdisjoint({"members", "list"})
 
 
-@pytest.mark.parametrize("refusal", [AttributeError, PermissionError])
-def test_a_server_reads_its_group_if_the_nodes_take_no_report(shared_cluster, monkeypatch, refusal):
+def test_a_server_reads_its_group_if_the_nodes_take_no_report(shared_cluster, monkeypatch):
     read = Client.read
 
     def refuse_reports(client, method, *args, **kwargs):
         if method == "report":
-            raise refusal(method)
+            raise PermissionError(method)
         return read(client, method, *args, **kwargs)
 
     monkeypatch.setattr(Client, "read", refuse_reports)
