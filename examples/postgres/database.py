@@ -142,7 +142,7 @@ class Database:
                 raise RuntimeError("this call has made a write already: give once() a label, or do both in one work")
             key = call.id if number == 1 else f"{call.id}#{number}"
             outcome = self.transact(lambda db: claim_and_run(db, key, label, work), call.time_left)
-            stored_label = outcome.get("label", label)  # earlier versions of this file stored none
+            stored_label = outcome.get("label", label)  # Stored data: early rows have no label.
             if stored_label != label:
                 raise RuntimeError(
                     f"write {number} of this call is {label!r}, but was {stored_label!r} in an earlier attempt: "
