@@ -244,6 +244,7 @@ func TestErrors(t *testing.T) {
 			line, _ := strings.CutPrefix(r.lastLine(), "pyro-cluster: ")
 			if strings.HasPrefix(c.name, "nothing reachable") { // the time may end in the midst of another try
 				line = cutShort.ReplaceAllString(line, "dial tcp 127.0.0.1:"+port(nobody)+": connect: connection refused")
+				line = strings.Replace(line, " after 300ms (--timeout)", "", 1)
 			}
 			t.Logf("%s", line)
 			if c.want != "" && line != c.want {
