@@ -271,7 +271,7 @@ func TestNodeDies(t *testing.T) {
 	if n, err := c.Count(t.Context()); err != nil || n != workers*rounds+1 {
 		t.Errorf("count: got %d, %v, want %d", n, err, workers*rounds+1)
 	}
-	if got := len(store.Commands()); got != workers*rounds {
+	if got := store.State.View().Revision() - 1; got != workers*rounds {
 		t.Errorf("commands that ran: got %d, want %d", got, workers*rounds)
 	}
 }
