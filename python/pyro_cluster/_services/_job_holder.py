@@ -250,7 +250,7 @@ class JobHolder(Subscriber[V]):
             return str(answer.get("leader") or "")
         self._key = answer["key"]
         if "group" not in answer:  # A new or restored cluster of release 0.10 has no token until its log format rises.
-            return ""
+            raise CommunicationError('the log format of the cluster is too old for jobs: see "pyro-cluster status"')
         self._token = answer["group"]
         retained = offsets_in(answer["held"])
         for offset, job in jobs.items():

@@ -368,3 +368,22 @@ def test_a_worker_passes_silent_nodes_within_the_time_that_the_leader_keeps_its_
     waits = [timeout for location, timeout in dialled if location in silent]
     assert 0 < len(waits) <= len(silent), "each is tried at most once"
     assert sum(waits) <= 1
+
+
+def test_a_worker_names_the_cause_while_the_nodes_send_no_token(shared_cluster, monkeypatch):
+    """A new or restored cluster of release 0.10 sends none until its log format has risen."""
+    call = _job_holder.JobHolder._call
+
+    async def without_token(holder, method, *args, **kwargs):
+        answer = await call(holder, method, *args, **kwargs)
+        if method == "open_subscription":
+            answer.pop("group", None)
+        return answer
+
+    topic = f"job-{next(_topics)}"
+    with pc.connect(shared_cluster.address) as cluster:
+        cluster.create_topic(topic)
+    monkeypatch.setattr(_job_holder.JobHolder, "_call", without_token)
+    with pc.connect(shared_cluster.address, timeout=2, lazy=True) as cluster:
+        with pytest.raises(pc.NotExecuted, match="too old for jobs"):
+            worker(cluster, topic)
