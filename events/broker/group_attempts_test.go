@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -224,14 +225,22 @@ func TestSubscriberWaitsForToken(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, _ *events.Client, _ *broker.Standalone, net *fakeNet) {
 		rises := time.Now().Add(15 * time.Second)
 		old := net.broker.Servant()
-		m := &old.Methods[slices.IndexFunc(old.Methods, func(m expose.Method) bool { return m.Name == "open_subscription" })]
-		open := m.Func
-		m.Func = func(ctx context.Context, args []any) (any, error) {
+		method := func(name string) *expose.Method {
+			return &old.Methods[slices.IndexFunc(old.Methods, func(m expose.Method) bool { return m.Name == name })]
+		}
+		var sessions atomic.Int64
+		open, leave := method("open_subscription").Func, method("leave_subscription").Func
+		method("open_subscription").Func = func(ctx context.Context, args []any) (any, error) {
+			sessions.Add(1)
 			reply, err := open(ctx, args)
 			if err == nil && time.Now().Before(rises) {
 				delete(reply.(map[string]any), "group")
 			}
 			return reply, err
+		}
+		method("leave_subscription").Func = func(ctx context.Context, args []any) (any, error) {
+			sessions.Add(-1)
+			return leave(ctx, args)
 		}
 		defer net.Serve("old:9090", old).Cut()
 		c := net.client("old:9090")
@@ -247,6 +256,9 @@ func TestSubscriberWaitsForToken(t *testing.T) {
 		e, err := sub.Next(t.Context())
 		if early := time.Until(rises); err != nil || e.Attempt != 1 || early > 0 {
 			t.Errorf("got %+v, %v, %v before the format rises, want the first attempt after it", e, err, early)
+		}
+		if got := sessions.Load(); got != 1 {
+			t.Errorf("got %d sessions at the leader, want 1", got)
 		}
 	})
 }
