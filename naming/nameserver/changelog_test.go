@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
 // TestChangeLog: each change leaves a line, and many at once a number.
@@ -50,6 +52,17 @@ func TestChangeLog(t *testing.T) {
 		}
 		if got := lines(); len(got) != 7 || !strings.HasSuffix(got[6], "action=register name=b7 uri="+uri1+" revision=9") {
 			t.Errorf("a batch: got %q, want a line for each name that was registered", got)
+		}
+		// The batch of a client that sends idempotency keys is one command without conditions.
+		all := fsm.Command{Kind: fsm.KindRegisterAll}
+		for _, name := range []string{"c1", "c2", "c3", "c4", "c5", "c6", "c7"} {
+			all.Registrations = append(all.Registrations, fsm.Registration{Name: name, URI: uri1})
+		}
+		if _, err := s.commit(t.Context(), all); err != nil {
+			t.Fatal(err)
+		}
+		if got := lines(); len(got) != 1 || !strings.HasSuffix(got[0], `action=register name="c1, c2, c3, c4, c5 and 2 more" count=7 revision=10`) {
+			t.Errorf("a batch in one command: got %q, want one line with the number of names", got)
 		}
 		time.Sleep(2 * changeLogWindow)
 		lines()
