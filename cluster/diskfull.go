@@ -22,7 +22,7 @@ import (
 
 // sparesDisk reports whether a node is in disk-full mode in v, and so keeps new events off its disk.
 //
-// Stored data: a log of a lower format has no other copy of its events to count on.
+// Stored data: below [fsm.QuorumRoomFormat] a full node stores all events, as it did when the log was written.
 func sparesDisk(v *fsm.View, node string) bool {
 	return v.IsFull(node) && v.Format() >= fsm.QuorumRoomFormat
 }

@@ -69,8 +69,8 @@ const (
 	formatToRaise formatQuestion = "raise" // the highest format to which it lets the cluster rise
 )
 
-// heldByLastRelease is how a node of release 0.10 with [Options].HoldFormat answers formatToRaise.
-const heldByLastRelease = 0
+// heldByOldNode is how a node of release 0.10 with [Options].HoldFormat answers formatToRaise.
+const heldByOldNode = 0
 
 // answer returns this node's answer to a question.
 func (o *Options) answer(question formatQuestion) uint8 {

@@ -26,21 +26,29 @@ func (n *Node) Gated() Gated { return Gated{n} }
 
 // Apply is [Node.Apply].  Its error may also be [ErrOldFormat], and the command has then not run.
 func (g Gated) Apply(ctx context.Context, c fsm.Command) (fsm.Result, error) {
-	if !g.gate.isOpen() {
-		// This node may only lag behind, or the leader may be about to raise the format.
-		if _, err := g.View(ctx); err != nil {
-			return fsm.Result{}, err
-		}
-		if !g.gate.isOpen() && g.gate.blockers.Load() != nil {
-			return fsm.Result{}, g.gate.refusal()
-		}
-		rising, cancel := context.WithTimeout(ctx, g.opts.timing.election)
-		defer cancel()
-		if g.gate.wait(rising) != nil {
-			return fsm.Result{}, g.gate.refusal()
-		}
+	if err := g.awaitFormat(ctx); err != nil {
+		return fsm.Result{}, err
 	}
 	return g.Node.Apply(ctx, c)
+}
+
+// awaitFormat returns nil once the gate is open.  It waits briefly if the leader is about to raise the
+// format, and fails at once if a member is known to prevent that.
+func (g Gated) awaitFormat(ctx context.Context) error {
+	if g.gate.isOpen() {
+		return nil
+	}
+	// The format may be low only because this node lags behind.
+	if _, err := g.View(ctx); err != nil {
+		return err
+	}
+	isBlocked := !g.gate.isOpen() && g.gate.blockers.Load() != nil
+	ctx, cancel := context.WithTimeout(ctx, g.opts.timing.election)
+	defer cancel()
+	if isBlocked || g.gate.wait(ctx) != nil {
+		return g.gate.refusal()
+	}
+	return nil
 }
 
 // IsLeader is [Node.IsLeader], but false below [fsm.MinFormat].
@@ -68,11 +76,11 @@ type gate struct {
 	blockers atomic.Pointer[string] // says which members keep the format from rising; nil if none is known
 }
 
-// gatePoll is how often those who wait for the gate look at the format.
+// gatePoll is the interval at which [gate.wait] checks the format.
 const gatePoll = 20 * time.Millisecond
 
-// isOpen reports whether the format is reached.  It then takes no view, which would make commands
-// more expensive to apply (see [fsm.State]).
+// isOpen reports whether the state has reached the format.  It remembers a yes, because taking a view for
+// each command would make commands more expensive to apply (see [fsm.State]).
 func (g *gate) isOpen() bool {
 	if !g.open.Load() && g.view().Format() >= *g.opts.minFormat {
 		g.open.Store(true)
@@ -131,7 +139,7 @@ func (g *gate) findBlockers() string {
 		switch {
 		case a.err != nil:
 			blockers = append(blockers, fmt.Sprintf(`%s does not answer: start it, or remove it with "pyro-cluster cluster remove %s"`, member, a.ID))
-		case a.format == heldByLastRelease:
+		case a.format == heldByOldNode:
 			blockers = append(blockers, member+" holds the format: restart it without --hold-format")
 		case a.format < *g.opts.minFormat:
 			blockers = append(blockers, member+" runs a release that is too old: upgrade it")

@@ -87,7 +87,7 @@ func (t *term) start() {
 	t.wg.Go(func() { t.leases.Run(t.ctx) })
 	t.wg.Go(t.endWhenReplaced)
 	t.wg.Go(t.watchRoom)
-	t.wg.Go(t.yieldWhileUnfit)
+	t.wg.Go(t.yieldWhileUnable)
 	t.wg.Go(func() { expireEvents(t.ctx, t.batcher.clock.Now, t.view, t.apply) })
 }
 

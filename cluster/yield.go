@@ -14,10 +14,10 @@ import (
 // replicated objects, as a shutdown does.
 const yieldTimeout = 20 * time.Second
 
-// yieldWhileUnfit transfers leadership to a ready node while this one cannot serve the subscriptions and
-// replicated objects, until the term ends.  With a full disk it would have to get each event from
-// another node.  With a closed [gate] it serves none, whereas a node of release 0.10 does.
-func (t *term) yieldWhileUnfit() {
+// yieldWhileUnable transfers leadership to a ready node while this one is unable to serve the subscriptions
+// and replicated objects, until the term ends.  A leader with a full disk would have to get each event from
+// another node.  A leader with a closed [gate] serves nothing, whereas a node of release 0.10 would.
+func (t *term) yieldWhileUnable() {
 	var warned raftext.Warnings
 	for deadline.WaitTick(t.ctx, t.opts.timing.election/2) {
 		v := t.view()

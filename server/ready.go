@@ -103,8 +103,8 @@ func (n *Node) pollReady(ctx context.Context) {
 // isReady reports the result of the latest poll.
 func (n *Node) isReady() bool { return n.wasReady.Load() && *n.stage.Load() == "" }
 
-// stageStopping is the reason that a node gives while it shuts down.  Nodes and commands of release 0.10 recognize that only by
-// this text, so it must not change.
+// stageStopping is the reason that a node gives while it shuts down.  Nodes and commands of release 0.10
+// recognize that only by this text, so it must not change.
 const stageStopping = "stopping"
 
 // setStage makes the node not ready, with stage as the reason.  With an empty stage, the cluster's

@@ -51,7 +51,7 @@ func (r *Repairer) download(ctx context.Context, from, topic string, id ID, part
 			if errors.Is(err, ErrMissing) {
 				missing, q.damaged = err, true
 				if err = r.ask(ctx, from, q, b); ctx.Err() == nil {
-					continue // damaged bytes are only a help, so a failure to get them changes nothing
+					continue // the repair can go on without the peer's damaged copy
 				}
 			}
 			if err != nil {

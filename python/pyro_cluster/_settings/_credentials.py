@@ -34,9 +34,10 @@ def trim(text: str) -> str:
 def _read_lines(path: Path) -> list[str]:
     """Return the trimmed lines of a UTF-8 or UTF-16 file. Invalid bytes become U+FFFD."""
     data = path.read_bytes()
-    # The function sees exactly three bytes, so it goes by the byte order mark alone. With two or four it would guess
-    # from NULs, and read the damaged secret b"a\0bc" as other characters.
-    text = data.decode(json.detect_encoding(data[:3].ljust(3)), errors="replace")
+    # Given three bytes, detect_encoding looks only for a byte order mark. Given two or four, it would also guess
+    # UTF-16 from NULs, and read the damaged secret b"a\0bc" as other characters.
+    encoding = json.detect_encoding(data[:3].ljust(3))
+    text = data.decode(encoding, errors="replace")
     return [trim(line) for line in re.split(r"\r\n?|\n", text)]
 
 
