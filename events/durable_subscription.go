@@ -150,6 +150,9 @@ func (c *Client) Unsubscribe(ctx context.Context, topic, name string) (removed b
 // starts when Next returns them, unless the program stalls for so long that others should get them.
 func (s *DurableSubscription) extendPeriod() time.Duration { return min(s.opts.AckWait/3, maxPollWait) }
 
+// errNoToken means that the leader has sent no token for the consumer group.
+var errNoToken = errors.New(`events: the cluster's log format is too old for jobs: see "pyro-cluster cluster status"`)
+
 // open looks for the leader and subscribes there, until ctx ends. After a failover, left is the
 // node that failed, which is not tried first, and key is the subscriber's key there.
 func (s *DurableSubscription) open(ctx context.Context, left python.URI, key string) (*leaderConn, error) {
@@ -163,6 +166,7 @@ func (s *DurableSubscription) open(ctx context.Context, left python.URI, key str
 	var leader python.URI
 	var named python.URI // the latest leader that a node has named, which a failed attempt does not reset
 	latestProbe := map[python.URI]error{}
+	var refusal error // the leader's errNoToken, which a follower's later answer does not reset
 	var err error
 	for {
 		for _, node := range slices.Insert(s.c.shuffledNodes(left), 0, leader) {
@@ -181,6 +185,9 @@ func (s *DurableSubscription) open(ctx context.Context, left python.URI, key str
 			if err = clientError(s.topic, r.err); err == nil {
 				conn, leader, err = s.openAt(ctx, r.node, options)
 				named = cmp.Or(leader, named)
+				if errors.Is(err, errNoToken) {
+					refusal = err
+				}
 			}
 			if conn != nil || isFinal(err, again) {
 				return conn, err
@@ -192,7 +199,7 @@ func (s *DurableSubscription) open(ctx context.Context, left python.URI, key str
 			if named != (python.URI{}) && !leaderAnswers {
 				err = unreachableLeader(named, cmp.Or(failure, ctx.Err()))
 			}
-			return nil, errors.Join(context.Cause(ctx), err)
+			return nil, errors.Join(context.Cause(ctx), cmp.Or(refusal, err))
 		}
 	}
 }
@@ -272,7 +279,7 @@ func (s *DurableSubscription) openAt(ctx context.Context, node python.URI, optio
 		// A new or restored cluster of release 0.10 has no token, and counts no attempts, until its log
 		// format rises. The caller then tries again, with a new session.
 		_ = conn.proxy.Call(ctx, "leave_subscription", nil, answer.Key)
-		err = errors.New(`events: the cluster's log format is too old for jobs: see "pyro-cluster cluster status"`)
+		err = errNoToken
 	}
 	if err == nil && answer.Key != "" {
 		retained, err := protocol.ParseRanges(answer.Held)

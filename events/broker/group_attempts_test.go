@@ -225,12 +225,12 @@ func TestSubscriberWaitsForToken(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, _ *events.Client, _ *broker.Standalone, net *fakeNet) {
 		rises := time.Now().Add(15 * time.Second)
 		old := net.broker.Servant()
-		method := func(name string) *expose.Method {
-			return &old.Methods[slices.IndexFunc(old.Methods, func(m expose.Method) bool { return m.Name == name })]
+		method := func(methods []expose.Method, name string) *expose.Method {
+			return &methods[slices.IndexFunc(methods, func(m expose.Method) bool { return m.Name == name })]
 		}
 		var sessions atomic.Int64
-		open, leave := method("open_subscription").Func, method("leave_subscription").Func
-		method("open_subscription").Func = func(ctx context.Context, args []any) (any, error) {
+		open, leave := method(old.Methods, "open_subscription").Func, method(old.Methods, "leave_subscription").Func
+		method(old.Methods, "open_subscription").Func = func(ctx context.Context, args []any) (any, error) {
 			sessions.Add(1)
 			reply, err := open(ctx, args)
 			if err == nil && time.Now().Before(rises) {
@@ -238,12 +238,17 @@ func TestSubscriberWaitsForToken(t *testing.T) {
 			}
 			return reply, err
 		}
-		method("leave_subscription").Func = func(ctx context.Context, args []any) (any, error) {
+		method(old.Methods, "leave_subscription").Func = func(ctx context.Context, args []any) (any, error) {
 			sessions.Add(-1)
 			return leave(ctx, args)
 		}
 		defer net.Serve("old:9090", old).Cut()
-		c := net.client("old:9090")
+		follower := net.broker.Servant()
+		method(follower.Methods, "open_subscription").Func = func(context.Context, []any) (any, error) {
+			return map[string]any{"leader": "old:9090"}, nil
+		}
+		defer net.Serve("follower:9090", follower).Cut()
+		c := net.client("old:9090", "follower:9090")
 		defer c.Close()
 		mustCreate(t, c, "t", events.TopicOptions{})
 		appendMany(t, c, 1)

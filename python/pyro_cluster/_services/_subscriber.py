@@ -89,7 +89,9 @@ class Subscriber(Source[V]):
                 self._disconnect()
                 if isinstance(error, Closed) or not isinstance(error, CommunicationError):
                     raise
-                failure, redirect = error, ""
+                if failure is None or time.monotonic() < deadline:  # an attempt that the deadline ends explains less
+                    failure = error
+                redirect = ""
             if redirect is None and not self._is_over():
                 return
             self._disconnect()

@@ -384,6 +384,8 @@ def test_a_worker_names_the_cause_while_the_nodes_send_no_token(shared_cluster, 
     with pc.connect(shared_cluster.address) as cluster:
         cluster.create_topic(topic)
     monkeypatch.setattr(_job_holder.JobHolder, "_call", without_token)
-    with pc.connect(shared_cluster.address, timeout=2, lazy=True) as cluster:
-        with pytest.raises(pc.NotExecuted, match="too old for jobs"):
-            worker(cluster, topic)
+    with (
+        pc.connect(shared_cluster.address, timeout=2, lazy=True) as cluster,
+        pytest.raises(pc.NotExecuted, match="too old for jobs"),
+    ):
+        worker(cluster, topic)
