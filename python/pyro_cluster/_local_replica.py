@@ -60,6 +60,7 @@ class LocalReplica(Generic[T]):
         tolerate: As for `serve`.
         max_table_bytes: As for `serve`.
         interceptors: As for `serve`.
+        own_packages: As for `serve`.
 
     Raises:
         ValueError: The class refuses the state, with the message that a server would log. Or the file is a backup,
@@ -87,6 +88,7 @@ class LocalReplica(Generic[T]):
         tolerate: Iterable[type] = (),
         max_table_bytes: int = MAX_TABLE_BYTES,
         interceptors: Iterable[Interceptor] = (),
+        own_packages: Iterable[str] = (),
     ) -> None:
         if isinstance(obj, str | os.PathLike):
             raise TypeError(f"the object comes first, as in LocalReplica(Bank(), {str(obj)!r})")
@@ -99,7 +101,7 @@ class LocalReplica(Generic[T]):
             "tolerate": _reusable(tolerate),
             "max_table_bytes": max_table_bytes,
         }
-        self._server = LocalServer(obj, interceptors=interceptors, **self._state_options)
+        self._server = LocalServer(obj, interceptors=interceptors, own_packages=own_packages, **self._state_options)
         self._leader = self._server.leader
         with contextlib.ExitStack() as stack:
             try:

@@ -48,7 +48,7 @@ _declared: Callable[[type], dict[str, Contract]] = functools.lru_cache(maxsize=1
 
 @functools.lru_cache(maxsize=128)
 def _signatures(cls: type) -> dict[tuple[str, str], Signature]:
-    return Interface.of(cls).signatures if is_typed(cls) else {}
+    return Interface.for_callers(cls).signatures if is_typed(cls) else {}
 
 
 async def _call_typed(group: Group, call: Call, signature: Signature) -> Any:
@@ -387,10 +387,11 @@ class AsyncProxy(_Base, Generic[T]):
 
 def stub(proxy: AsyncProxy, cls: Any) -> Any:
     """Make a proxy behave as type checkers expect of an instance of a class with async methods."""
-    for name, method in Interface.of(cls).methods.items():
+    interface = Interface.for_callers(cls)
+    for name, method in interface.methods.items():
         if inspect.isasyncgenfunction(method) or _returns_async_iterator(method):
             _add_generator(proxy, name)
-        elif not inspect.iscoroutinefunction(method):
+        elif not inspect.iscoroutinefunction(method) and name not in interface.inherited:
             raise TypeError(
                 f"{cls.__name__}.{name} is not async: pass a Protocol with async methods, "
                 f"or use `await proxy[{cls.__name__}.{name}](...)`"

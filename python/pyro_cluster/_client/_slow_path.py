@@ -36,6 +36,8 @@ from ._tracer import Ending
 
 _UNKNOWN_MEMBER_TIMEOUT = 5.0  # seconds
 
+_INHERITED = ": if its class inherits that from a library, override it to expose it"
+
 
 class _NeedsPlain(Exception):
     """The request must not go over the lane that the attempt has got."""
@@ -181,7 +183,10 @@ class SlowPath:
         group.slots.resize()
 
         if not is_offered(method, metadata):
-            missing = AttributeError(f"remote object '{group.name}' has no exposed attribute or method '{method.name}'")
+            advice = _INHERITED if metadata.is_package or metadata.is_replicated else ""
+            missing = AttributeError(
+                f"remote object '{group.name}' has no exposed attribute or method '{method.name}'{advice}"
+            )
             if not connection.pinned and self._others_may_offer(member):
                 raise Failed(missing)
             self._reject(member, missing)

@@ -43,7 +43,7 @@ class Server:
 
     Raises:
         TypeError: An argument has the wrong type, or `obj` is a class, has no public methods, has an unsupported type
-            hint, or has a state that cannot be saved.
+            hint, declares the instance mode `session` or `percall`, or has a state that cannot be saved.
         ValueError: An argument is invalid or does not go with `replicated`, or `obj` is `atomic` without `replicated`.
 
     Example:
@@ -92,6 +92,7 @@ class Server:
         client_cert: Literal["required", "optional"] | None = None,
         member: str | None = None,
         max_concurrency_of: Mapping[Any, int | None] | None = None,
+        own_packages: Iterable[str] = (),
     ) -> None:
         self.name = name
         self._cluster = cluster

@@ -5,8 +5,8 @@ from __future__ import annotations
 import contextlib
 import functools
 import inspect
-from collections.abc import Callable
-from dataclasses import dataclass, field
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, field, replace
 from typing import Any, TypeAlias, TypeVar
 
 import Pyro5.errors
@@ -16,6 +16,7 @@ from .._codec._members import signatures_of
 from .._codec._notes import Notes
 from .._codec._plain_defaults import use_plain_defaults, use_plain_defaults_in_subclasses
 from .._codec._signature import Signature
+from .._libraries import Libraries
 from ._atomic import atomic_requests
 from ._class_mark import ClassMark
 from ._description import describe_methods
@@ -73,7 +74,7 @@ def typed(cls: T) -> T:
     _TYPED.put_on(cls)
     use_plain_defaults_in_subclasses(cls)
     with contextlib.suppress(NameError):
-        Interface.of(cls)
+        Interface.for_callers(cls)
     return cls
 
 
@@ -92,42 +93,70 @@ class Interface:
     atomic: set[tuple[str, str]] = field(default_factory=set)
     """The requests that are transactions, as pairs like the keys of ``signatures``."""
     served: type = object
+    libraries: Libraries = field(default_factory=lambda: Libraries(object))
+    inherited: dict[str, type] = field(default_factory=dict)
+    """The public members that a server withholds, each with the library's class that defines it."""
 
     @classmethod
-    def of(cls, served: type) -> Interface:
-        found = cls._members(served)
-        methods, properties = found.methods, found.properties
-        signatures = {}
-        if is_typed(served):
-            use_plain_defaults(served)
-            signatures = signatures_of(served, methods, properties)
-        return cls(methods, properties, signatures, atomic_requests(served, methods, properties), served)
+    def of(cls, served: type, own_packages: Iterable[str] = ()) -> Interface:
+        """Return what a server exposes."""
+        own = cls._members(served, Libraries(served, own_packages))._without_inherited()
+        if not own.methods and not own.properties:
+            name = min(own.inherited, key=lambda name: (name[0] == "_", name))
+            raise TypeError(f"{served.__qualname__} has no public methods of its own: {own.advice(name)}")
+        return own
 
     @classmethod
-    def _members(cls, served: type) -> Interface:
+    def for_callers(cls, served: type) -> Interface:
+        """Return what any server of a class may expose. That includes inherited members, because of ``own_packages``."""
+        found = cls._members(served, Libraries(served))
+        signatures = found._without_inherited().signatures
+        for name in found.inherited if is_typed(served) else ():
+            with contextlib.suppress(NameError, TypeError):  # No server can expose a member with such hints.
+                signatures |= signatures_of(served, _only(found.methods, name), _only(found.properties, name))
+        return replace(found, signatures=signatures)
+
+    @classmethod
+    def _members(cls, served: type, libraries: Libraries) -> Interface:
         """Take the public methods and properties; of a class that uses Pyro's ``@expose``, only the exposed ones."""
         methods, properties = {}, {}
         for name in dir(served):
             member = getattr(served, name, None)
-            if Pyro5.server.is_private_attribute(name) or _is_pydantic_class_method(served, name):
+            if Pyro5.server.is_private_attribute(name):
                 continue
             if isinstance(member, property | functools.cached_property):
                 properties[name] = member
             elif inspect.isroutine(member):
                 methods[name] = member
-        exposed = cls(
-            {name: member for name, member in methods.items() if _is_exposed(member)},
-            {name: member for name, member in properties.items() if _is_exposed(member)},
-        )
-        if exposed.methods or exposed.properties:
-            return exposed
-        public = cls(
-            {name: member for name, member in methods.items() if name[0] != "_" or name in _CONTAINER_METHODS},
-            properties,
-        )
-        if not public.methods and not public.properties:
+        exposed_methods = {name: member for name, member in methods.items() if _is_exposed(member)}
+        exposed_properties = {name: member for name, member in properties.items() if _is_exposed(member)}
+        if exposed_methods or exposed_properties:
+            return cls(exposed_methods, exposed_properties, served=served, libraries=libraries)
+        methods = {name: member for name, member in methods.items() if name[0] != "_" or name in _CONTAINER_METHODS}
+        if not methods and not properties:
             raise TypeError(f"{served.__qualname__} has no public methods")
-        return public
+        owners = {name: _owner(served, name) for name in (*methods, *properties)}
+        inherited = {name: owner for name, owner in owners.items() if libraries.define(owner)}
+        return cls(methods, properties, served=served, libraries=libraries, inherited=inherited)
+
+    def _without_inherited(self) -> Interface:
+        """Drop the inherited members, and read the hints and marks of the others."""
+        methods = {name: member for name, member in self.methods.items() if name not in self.inherited}
+        properties = {name: member for name, member in self.properties.items() if name not in self.inherited}
+        signatures = {}
+        if is_typed(self.served):
+            use_plain_defaults(self.served)
+            signatures = signatures_of(self.served, methods, properties)
+        atomic = atomic_requests(self.served, self.methods, self.properties)
+        return replace(self, methods=methods, properties=properties, signatures=signatures, atomic=atomic)
+
+    def advice(self, name: str) -> str:
+        """Say why an inherited member is not exposed, and how to expose it."""
+        owner = self.inherited[name]
+        return (
+            f"{name!r} is inherited from the library class {owner.__module__}.{owner.__qualname__}: to expose it, "
+            f"override it in {self.served.__qualname__}, or name its package in own_packages"
+        )
 
     @property
     def oneway(self) -> set[str]:
@@ -151,14 +180,29 @@ class Interface:
             return name, lambda obj: getattr(obj, name)(*args, **kwargs)
         if Pyro5.server.is_private_attribute(name):
             raise AttributeError(f"attempt to access private attribute {name!r}")
+        if name in self.inherited:
+            raise AttributeError(self.advice(name))
         raise AttributeError(f"the object has no attribute {name!r}")
 
 
-def _is_pydantic_class_method(served: type, name: str) -> bool:
-    """Report whether pydantic defines this class method. If served, ``parse_file`` would let callers read files."""
-    owner = next((base for base in served.__mro__ if name in vars(base)), object)
-    package = owner.__module__.partition(".")[0]
-    return package in ("pydantic", "pydantic_settings") and isinstance(vars(owner)[name], classmethod)
+def check_instance_mode(served: type) -> None:
+    """Refuse a class that expects an instance for each client or call, since all callers would share its data."""
+    instancing = getattr(served, "_pyroInstancing", ("single", None))
+    # A stock daemon puts this constant on each class that it registers, unless the class has declared a mode.
+    is_declared = not any(instancing is each for each in Pyro5.server.Daemon.register.__code__.co_consts)
+    if is_declared and instancing[0] != "single":
+        raise TypeError(
+            f"{served.__qualname__} declares the instance mode {instancing[0]!r}, but all callers would share the one "
+            "instance of this server: remove the declaration if they may, or else keep the class on a stock Pyro5 daemon"
+        )
+
+
+def _owner(served: type, name: str) -> type:
+    return next((base for base in served.__mro__ if name in vars(base)), served)
+
+
+def _only(members: dict[str, Any], name: str) -> dict[str, Any]:
+    return {name: members[name]} if name in members else {}
 
 
 def _is_exposed(member: Any) -> bool:

@@ -54,6 +54,7 @@ class Options:
     client_cert: str | None
     member: str | None
     max_concurrency_of: Mapping[Any, int | None] | None  # _method_limits.py checks it, against the served class
+    own_packages: Iterable[str]  # _libraries.py checks it
 
     def __post_init__(self) -> None:
         self._check_types()

@@ -32,7 +32,7 @@ from ._address import choose_address
 from ._capacity import MAX_ABANDONED, Capacity
 from ._daemon import MAX_CONNECTIONS, Daemon
 from ._dispatch import MAX_ONEWAY, Dispatcher
-from ._expose import Interface, Operation
+from ._expose import Interface, Operation, check_instance_mode
 from ._guard import Guard
 from ._memory import MemoryWatch
 from ._method_limits import capacities_by_method, read_method_limits
@@ -87,12 +87,14 @@ def serve(
     client_cert: Literal["required", "optional"] | None = None,
     member: str | None = None,
     max_concurrency_of: Mapping[Any, int | None] | None = None,
+    own_packages: Iterable[str] = (),
 ) -> None:
     """Serve an object until SIGTERM or SIGINT, then shut down gracefully and return.
 
-    Clients can call the public methods and properties of the object. If its class uses Pyro5's `@expose`, they can call
-    only what that marks. Start the program several times: servers with the same name form a group, and clients fail
-    over between them. With `replicated=True` they are one object, whose state survives them.
+    Clients can call the public methods and properties of the object, except those that it inherits from a library. If
+    its class uses Pyro5's `@expose`, they can call only what that marks. Start the program several times: servers with
+    the same name form a group, and clients fail over between them. With `replicated=True` they are one object, whose
+    state survives them.
 
     A result is encoded after its method has returned. So a method that guards shared data with a `threading.Lock` must
     return a copy of that data, which it makes while it holds the lock.
@@ -168,10 +170,14 @@ def serve(
             method has its own limit and queue, and does not count towards `max_concurrency`, so it runs beside the
             other methods. The methods of a tuple share one limit, and None means no limit. A stream of a listed method
             keeps its place until it ends or is closed. By default no method is listed. This excludes `replicated`.
+        own_packages: The import names of installed packages that are your application's own, such as `["acme.common"]`.
+            The methods that the class inherits from them are exposed, and their exceptions are sent whole. By default
+            the standard library outside `builtins` counts as a library, and so does every installed distribution
+            other than the served class's and this one.
 
     Raises:
         TypeError: An argument has the wrong type, or `obj` is a class, has no public methods, has an unsupported type
-            hint, or has a state that cannot be saved.
+            hint, declares the instance mode `session` or `percall`, or has a state that cannot be saved.
         ValueError: An argument or a setting is invalid, an argument does not go with `replicated`, or `obj` is `atomic`
             without `replicated`.
         CommunicationError: No node answered in time, or the nodes refused the credentials.
@@ -218,7 +224,7 @@ class Server:
 
     Raises:
         TypeError: An argument has the wrong type, or `obj` is a class, has no public methods, has an unsupported type
-            hint, or has a state that cannot be saved.
+            hint, declares the instance mode `session` or `percall`, or has a state that cannot be saved.
         ValueError: An argument is invalid or does not go with `replicated`, or `obj` is `atomic` without `replicated`.
 
     Example:
@@ -267,6 +273,7 @@ class Server:
         client_cert: Literal["required", "optional"] | None = None,
         member: str | None = None,
         max_concurrency_of: Mapping[Any, int | None] | None = None,
+        own_packages: Iterable[str] = (),
     ) -> None:
         if not isinstance(name, str):
             raise TypeError(f"the name comes first, and is a string: got {name!r}")
@@ -276,13 +283,14 @@ class Server:
             raise TypeError(f"want an instance, not a class: {obj.__qualname__}()")
         if isinstance(cluster, _aio_cluster.Cluster):
             raise TypeError("cluster is an asyncio connection: use pc.aio.Server, or pass one of pc.connect")
+        check_instance_mode(type(obj))
         self._options = Options(**options_among(locals()))
         self._interceptors = check_interceptors(interceptors)
         self._cluster = cluster
         self.name = name
         self.ready = threading.Event()
         self._object = obj
-        self._interface = Interface.of(type(obj))
+        self._interface = Interface.of(type(obj), own_packages)
         has_atomic = bool(self._interface.atomic)
         if has_atomic and not replicated:
             raise ValueError(

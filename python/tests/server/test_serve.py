@@ -127,6 +127,30 @@ def test_class_with_expose_keeps_its_other_methods_local():
     assert list(Interface.of(Guarded).methods) == ["public"]
 
 
+@pytest.mark.parametrize("mode", ["session", "percall"])
+def test_a_class_that_wants_several_instances_is_refused(mode):
+    @Pyro5.api.behavior(instance_mode=mode)
+    class Mailbox(Till): ...
+
+    class Derived(Mailbox): ...
+
+    for cls in Mailbox, Derived:
+        with pytest.raises(TypeError, match=f"declares the instance mode '{mode}'"):
+            pc.Server("serve.mailbox", cls())
+
+
+def test_a_class_that_declares_no_other_mode_than_single_is_served():
+    @Pyro5.api.behavior(instance_mode="single")
+    class Single(Till): ...
+
+    class Registered(Till): ...
+
+    with Pyro5.api.Daemon("127.0.0.1") as daemon:
+        daemon.register(Registered)
+    for cls in Single, Registered:
+        pc.Server("serve.single", cls())
+
+
 def test_class_methods_of_pydantic_are_not_exposed():
     class Model(pydantic.BaseModel):
         @classmethod
