@@ -32,6 +32,15 @@ expect: 1
 #tls-cert: /etc/pyro-cluster/clients.pem
 #tls-key: /etc/pyro-cluster/clients.key
 
+# On any host but localhost, clients must authenticate: with a certificate of this CA, or with a secret
+# from this file, which has one NAME:SECRET per line.
+#tls-client-ca: /etc/pyro-cluster/ca.pem
+#secret-file: /etc/pyro-cluster/secrets
+
+# Starts the node without that, or without certificates for the nodes. Anybody who reaches it can then
+# read and change all data.
+#insecure: true
+
 # Save all names and events to a file every hour, and keep the latest 24 files.
 #backup-dir: /var/lib/pyro-cluster/backups
 

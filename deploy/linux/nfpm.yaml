@@ -24,6 +24,7 @@ contents:
 - {src: "${STAGE}/zsh/_pyro-cluster", dst: /usr/share/zsh/vendor-completions/_pyro-cluster, expand: true, packager: deb}
 - {src: "${STAGE}/zsh/_pyro-cluster", dst: /usr/share/zsh/site-functions/_pyro-cluster, expand: true, packager: rpm}
 - {src: deploy/linux/pyro-cluster.service, dst: /usr/lib/systemd/system/pyro-cluster.service, file_info: {mode: 0644}}
+- {src: deploy/linux/check-upgrade, dst: /usr/lib/pyro-cluster/check-upgrade, file_info: {mode: 0755}}
 - {src: deploy/linux/config.yaml, dst: /etc/pyro-cluster/config.yaml, type: config|noreplace, file_info: {mode: 0644}}
 
 overrides:
@@ -34,7 +35,7 @@ overrides:
       preremove: deploy/linux/deb/prerm
       postremove: deploy/linux/deb/postrm
   rpm:
-    depends: [shadow-utils] # useradd
+    depends: [shadow-utils, util-linux, findutils] # useradd, runuser, xargs
     scripts:
       preinstall: deploy/linux/rpm/pre
       postinstall: deploy/linux/rpm/post
@@ -45,3 +46,5 @@ rpm:
   group: Unspecified
   summary: "Highly available Pyro: a replicated name server and object groups"
   buildhost: localhost # the same package wherever it is made
+  scripts:
+    posttrans: deploy/linux/rpm/posttrans

@@ -190,6 +190,21 @@ func (m *machine) keeps() {
 	}
 }
 
+// checkRefusedSettings checks that an installation leaves the node running if it could not start again.
+// The faulty setting is a variable of the unit, which "config check" alone would not see.
+func (m *machine) checkRefusedSettings(install ...string) {
+	m.t.Helper()
+	const dir = "/etc/systemd/system/pyro-cluster.service.d"
+	m.do("sh", "-c", "mkdir -p "+dir+` && printf '[Service]\nEnvironment=PCLUSTER_HOST=192.0.2.1 "NOTE=two words"\n' >`+dir+"/open.conf")
+	process := m.do("systemctl", "show", "--property=MainPID", "pyro-cluster")
+	if out := m.do(install...); !strings.Contains(out, "--insecure") || !strings.Contains(out, "NOT restarted") {
+		m.t.Errorf("%v: got %q, want the cause and a warning", install, out)
+	}
+	m.want(process, "systemctl", "show", "--property=MainPID", "pyro-cluster")
+	m.keeps()
+	m.do("sh", "-c", "rm -r "+dir+" && systemctl daemon-reload && systemctl restart pyro-cluster")
+}
+
 // TestInstalled installs, crashes, upgrades and removes the packages, with a real systemd.
 func TestInstalled(t *testing.T) {
 	t.Chdir("../../..") // where the packages are made
@@ -220,6 +235,8 @@ func TestInstalled(t *testing.T) {
 		}
 		m.do("timeout", "60", "sh", "-c", "until ls /var/lib/pyro-cluster/backups/*; do sleep 0.1; done") // where the service may write
 
+		m.checkRefusedSettings("dpkg", "--install", "/mnt/pyro-cluster_1.1.0~rc.1-1_amd64.deb")
+
 		m.do("dpkg", "--remove", "pyro-cluster")
 		m.absent("/usr/bin/pyro-cluster", "/usr/share/doc/pyro-cluster", "/usr/lib/systemd/system/pyro-cluster.service")
 		if out, err := m.try("pgrep", "-x", "pyro-cluster"); err == nil {
@@ -246,6 +263,7 @@ func TestInstalled(t *testing.T) {
 		if got := m.do("pyro-cluster", "cluster", "members"); !strings.Contains(got, "v1.1.0-rc.1") {
 			t.Errorf("members after the upgrade: got %q, want the new version", got)
 		}
+		m.checkRefusedSettings("rpm", "--force-debian", "--nodeps", "--upgrade", "--oldpackage", "/mnt/pyro-cluster-1.0.0-1.x86_64.rpm")
 		rpm("--erase", "pyro-cluster")
 		m.absent("/usr/bin/pyro-cluster", "/usr/lib/systemd/system/pyro-cluster.service", "/etc/systemd/system/multi-user.target.wants/pyro-cluster.service")
 		if out, err := m.try("pgrep", "-x", "pyro-cluster"); err == nil {
@@ -291,6 +309,7 @@ join: [10.7.0.1:9092, 10.7.0.2:9092, 10.7.0.3:9092]
 node-cert: /etc/pyro-cluster/%[1]s.pem
 node-key: /etc/pyro-cluster/%[1]s.key
 node-ca: /etc/pyro-cluster/ca.pem
+insecure: true
 `, hosts[i])
 		if err := os.WriteFile(filepath.Join(m.shared, "config.yaml"), []byte(config), 0o644); err != nil {
 			t.Fatal(err)

@@ -56,6 +56,7 @@ func TestPackages(t *testing.T) {
 		"/usr/bin/pyro-cluster":                                  "\x7fELF",
 		"/usr/lib/systemd/system/pyro-cluster.service":           "Type=notify",
 		"/etc/pyro-cluster/config.yaml":                          "data-dir: ",
+		"/usr/lib/pyro-cluster/check-upgrade":                    "config check",
 		"/usr/share/bash-completion/completions/pyro-cluster":    "complete ",
 		"/usr/share/fish/vendor_completions.d/pyro-cluster.fish": "complete ",
 		"/usr/share/man/man1/pyro-cluster-server.1.gz":           "",
