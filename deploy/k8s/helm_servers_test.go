@@ -31,7 +31,7 @@ func TestChartOfServers(t *testing.T) {
 	if out, err := helm(t, "lint", "--strict", serverChart, "--set=image=bank:1"); err != nil {
 		t.Errorf("lint: %v\n%s", err, out)
 	}
-	m := installServers(t, "--set=httpPort=8001,tls.secret=own,tls.clientCert=optional,auth.secret=word,podMonitor.enabled=true,networkPolicy.enabled=true")
+	m := installServers(t, "--set=httpPort=8001,tls.secret=own,tls.clientCert=optional,auth.secret=word,podMonitor.enabled=true,networkPolicy.enabled=true,server.enforceACL=true")
 	d, p := m.deployments[0], &problems{}
 	w := workload{"Deployment", d.Name, d.Spec.Selector, &d.Spec.Template}
 	checkPods(p, w)
@@ -46,10 +46,34 @@ func TestChartOfServers(t *testing.T) {
 	p.require(d.Spec.Strategy.RollingUpdate.MaxUnavailable.IntValue() == 0, "an update stops a pod before it has a new one")
 	p.require(selects(m.budgets[0].Spec.Selector, w.template.Labels), "the budget does not select the pods")
 	p.require(selects(&m.first("PodMonitor").Spec.Selector, w.template.Labels), "the PodMonitor does not select the pods")
-	nodes := install(t, chart, "broker").statefulSets[0].Spec.Template.Labels
+	nodes := install(t, chart, "broker", trial).statefulSets[0].Spec.Template.Labels
 	p.require(selects(m.policies[0].Spec.Ingress[0].From[0].PodSelector, nodes), "the policy shuts the nodes out")
 	for _, problem := range *p {
 		t.Error(problem)
+	}
+}
+
+func TestChartLeavesTheGuardOfServersAtItsDefault(t *testing.T) {
+	t.Parallel()
+	for values, want := range map[string]string{"tls.secret=own,tls.clientCert=optional": "", "server=null": "", "server.enforceACL=false": "false"} {
+		got, isSet := settings(&installServers(t, "--set="+values).serverPod().Containers[0])[serveenv.ACL]
+		if got != want || isSet != (want != "") {
+			t.Errorf("%s: got %s=%q, want %q", values, serveenv.ACL, got, want)
+		}
+	}
+}
+
+func TestChartShieldsReplicatedStockServers(t *testing.T) {
+	t.Parallel()
+	for values, want := range map[string]int{
+		"sidecar.state={get,set}": 1,
+		"sidecar.state={get,set},networkPolicy.from[0].podSelector.matchLabels.a=b": 1,
+		`sidecar.args={--state=get\,set}`:                                           1,
+		"replicas=2":                                                                0,
+	} {
+		if got := installServers(t, "--set=mode=stock,sidecar.object=bank,sidecar.port=7000,"+values).policies; len(got) != want {
+			t.Errorf("%s: got %d policies, want %d", values, len(got), want)
+		}
 	}
 }
 
@@ -155,7 +179,7 @@ func TestChartsAsDependencies(t *testing.T) {
 		}
 	}
 	m := install(t, parent, "shop", "--skip-tests", "--set=serviceAccount.create=false",
-		`--set-json=pyro-cluster={"enabled": true, "fullnameOverride": "broker", "podLabels": {"team": "shop"}, "serviceAccountName": "robot"}`,
+		`--set-json=pyro-cluster={"enabled": true, "insecure": true, "fullnameOverride": "broker", "podLabels": {"team": "shop"}, "serviceAccountName": "robot"}`,
 		`--set-json=pyro-cluster-server={"enabled": true, "fullnameOverride": "bank", "image": "bank:1"}`)
 	p := &problems{}
 	for _, s := range m.services {
@@ -205,7 +229,7 @@ func TestChartSaysHowToReachAStockGroup(t *testing.T) {
 func TestChartsTakeNullForEmptyMaps(t *testing.T) {
 	t.Parallel()
 	const nulls = "--set=podMonitor.enabled=true,podMonitor.labels=null,podLabels=null,podAnnotations=null"
-	install(t, chart, "broker", nulls)
+	install(t, chart, "broker", trial, nulls)
 	installServers(t, nulls)
 }
 

@@ -20,6 +20,9 @@ import (
 // chart is the folder of the chart, which Helm, Argo CD and Flux read as it is.
 const chart = "./chart"
 
+// trial lets the chart render without credentials.
+const trial = "--set=insecure=true"
+
 // helm runs Helm with settings of its own, not those of whoever runs the test.
 func helm(t *testing.T, args ...string) (string, error) {
 	t.Helper()
@@ -86,7 +89,7 @@ func TestChart(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if out, err := helm(t, "lint", "--strict", chart); err != nil {
+	if out, err := helm(t, "lint", "--strict", chart, trial); err != nil {
 		t.Errorf("lint: %v\n%s", err, out)
 	}
 	for path, values := range map[string]string{
@@ -102,7 +105,7 @@ func TestChart(t *testing.T) {
 			if err := want.decode(files[path]); err != nil {
 				t.Fatal(err)
 			}
-			if got := install(t, chart, "broker", "--set", values); !got.same(want) {
+			if got := install(t, chart, "broker", trial, "--set", values); !got.same(want) {
 				t.Errorf("%s: the chart installs other objects:\n%+v\nwant those of %s:\n%+v", values, got.statefulSets, path, want.statefulSets)
 			}
 		})
@@ -117,7 +120,7 @@ func TestChartOptions(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got, err := helm(t, "template", "broker", chart, "--set", "podMonitor.enabled=true,restore.from=/backups", "--show-only", "templates/"+path)
+		got, err := helm(t, "template", "broker", chart, trial, "--set", "podMonitor.enabled=true,restore.from=/backups", "--show-only", "templates/"+path)
 		if err != nil {
 			t.Fatalf("%s: %v\n%s", path, err, got)
 		}
@@ -165,7 +168,7 @@ func TestChartArchive(t *testing.T) {
 // manifests.
 func TestChartValues(t *testing.T) {
 	t.Parallel()
-	m := install(t, chart, "names", "--set", "replicas=5,storage.size=20Gi,storage.class=fast,resources.limits.memory=2Gi,args={--profile=lan,--log-level=warn},"+
+	m := install(t, chart, "names", trial, "--set", "replicas=5,storage.size=20Gi,storage.class=fast,resources.limits.memory=2Gi,args={--profile=lan,--log-level=warn},"+
 		"imagePullSecrets[0].name=registry,nodeSelector.disk=ssd,tolerations[0].key=names,tls.mode=required,tls.secret=certificates")
 	for _, problem := range check(m) {
 		t.Error(problem)
@@ -180,10 +183,10 @@ func TestChartValues(t *testing.T) {
 		pod.Volumes[0].Secret.SecretName != "certificates" {
 		t.Errorf("values are missing in\n%+v", s)
 	}
-	if got := install(t, chart, "names", "--set", "image=registry.example.org/pyro-cluster:v1").node().Image; got != "registry.example.org/pyro-cluster:v1" {
+	if got := install(t, chart, "names", trial, "--set", "image=registry.example.org/pyro-cluster:v1").node().Image; got != "registry.example.org/pyro-cluster:v1" {
 		t.Errorf("image: got %s", got)
 	}
-	checkRefusals(t, chart, "", map[string]string{
+	checkRefusals(t, chart, "insecure=true", map[string]string{
 		"replica=3":                    "additional properties 'replica' not allowed",
 		"clientTLS.verifyClients=true": "clientTLS.mode is off",
 		"backups.every=1d":             "does not match pattern",
@@ -196,8 +199,8 @@ func TestChartValues(t *testing.T) {
 			t.Errorf("release %s: got %v and %q, want an error", name, err, out)
 		}
 	}
-	install(t, chart, strings.Repeat("n", 52))
-	monitor, err := helm(t, "template", "names", chart, "--set", "podMonitor.enabled=true,podMonitor.labels.release=prom", "--show-only", "templates/podmonitor.yaml")
+	install(t, chart, strings.Repeat("n", 52), trial)
+	monitor, err := helm(t, "template", "names", chart, trial, "--set", "podMonitor.enabled=true,podMonitor.labels.release=prom", "--show-only", "templates/podmonitor.yaml")
 	if err != nil || !strings.Contains(monitor, `"release":"prom"`) {
 		t.Fatalf("PodMonitor: got %v and %q, want one with the label", err, monitor)
 	}
@@ -206,7 +209,7 @@ func TestChartValues(t *testing.T) {
 
 func TestChartFitsPlatforms(t *testing.T) {
 	t.Parallel()
-	m := install(t, chart, "names", "--set", "platformAssignsUser=true,priorityClassName=critical,restore.from=/backups")
+	m := install(t, chart, "names", trial, "--set", "platformAssignsUser=true,priorityClassName=critical,restore.from=/backups")
 	for _, pod := range []corev1.PodSpec{*m.pod(), m.jobs[0].Spec.Template.Spec} {
 		security := pod.SecurityContext
 		hasIDs := security.RunAsUser != nil || security.RunAsGroup != nil || security.FSGroup != nil
@@ -219,7 +222,7 @@ func TestChartFitsPlatforms(t *testing.T) {
 	}
 
 	values := "podMonitor.enabled=true,podMonitor.scheme=https,podMonitor.authorization.credentials.name=scraper"
-	monitor, err := helm(t, "template", "names", chart, "--set", values, "--show-only", "templates/podmonitor.yaml")
+	monitor, err := helm(t, "template", "names", chart, trial, "--set", values, "--show-only", "templates/podmonitor.yaml")
 	want := "\n    authorization:\n      credentials:\n        name: scraper\n    scheme: https\n"
 	if err != nil || !strings.Contains(monitor, want) {
 		t.Errorf("PodMonitor: got %v and %q, want an endpoint with %q", err, monitor, want)
@@ -293,7 +296,7 @@ func TestChartProduction(t *testing.T) {
 
 func TestChartRestore(t *testing.T) {
 	t.Parallel()
-	m := install(t, chart, "names", "--set", "restore.from=/backups,backups.enabled=true,storage.size=20Gi,storage.class=fast,image=example.org/node:2")
+	m := install(t, chart, "names", trial, "--set", "restore.from=/backups,backups.enabled=true,storage.size=20Gi,storage.class=fast,image=example.org/node:2")
 	checkRestore(t, m)
 	if got := m.claims[0].Annotations["helm.sh/hook-delete-policy"]; got != "hook-failed" {
 		t.Errorf("the claim's hook-delete-policy is %q, with which Helm deletes data", got)
@@ -301,7 +304,7 @@ func TestChartRestore(t *testing.T) {
 	if got := m.claims[0].Annotations["argocd.argoproj.io/hook"]; got != "Skip" {
 		t.Errorf("the claim's hook for Argo CD is %q, with which a failed sync deletes data", got)
 	}
-	if out, err := helm(t, "template", "names", chart, "--is-upgrade", "--set", "restore.from=/backups"); err == nil || !strings.Contains(out, "only with helm install") {
+	if out, err := helm(t, "template", "names", chart, trial, "--is-upgrade", "--set", "restore.from=/backups"); err == nil || !strings.Contains(out, "only with helm install") {
 		t.Errorf("a restore in an upgrade: got %v and %q, want an error", err, out)
 	}
 }
@@ -309,10 +312,10 @@ func TestChartRestore(t *testing.T) {
 func TestChartNetworkPolicy(t *testing.T) {
 	t.Parallel()
 	const off, narrow = "networkPolicy.enabled=false", "networkPolicy.from[0].podSelector.matchLabels.team=shop"
-	if got := install(t, chart, "names", "--set", off).policies; len(got) != 0 {
+	if got := install(t, chart, "names", trial, "--set", off).policies; len(got) != 0 {
 		t.Errorf("switched off: got %v", got)
 	}
-	m := install(t, chart, "names", "--set", narrow)
+	m := install(t, chart, "names", trial, "--set", narrow)
 	for _, problem := range check(m) {
 		t.Error(problem)
 	}
@@ -320,20 +323,55 @@ func TestChartNetworkPolicy(t *testing.T) {
 	if len(from) != 2 || from[1].PodSelector.MatchLabels["team"] != "shop" {
 		t.Errorf("narrowed: got %v, want the nodes and the team", from)
 	}
-	if out, err := helm(t, "template", "names", chart, "--set", off+","+narrow); err == nil || !strings.Contains(out, "has no effect") {
+	if out, err := helm(t, "template", "names", chart, trial, "--set", off+","+narrow); err == nil || !strings.Contains(out, "has no effect") {
 		t.Errorf("off and narrowed: got %v and %q, want an error", err, out)
 	}
 	for values, want := range map[string]bool{narrow: false, off: true, off + ",tls.mode=optional": true, off + ",tls.mode=required": false} {
-		out, err := helm(t, "install", "names", chart, "--dry-run=client", "--set", values)
+		out, err := helm(t, "install", "names", chart, trial, "--dry-run=client", "--set", values)
 		if err != nil || strings.Contains(out, "WARNING: nothing") != want {
 			t.Errorf("%s: got %v and %q, want a warning: %v", values, err, out, want)
 		}
 	}
 }
 
+func TestChartRequiresSecurity(t *testing.T) {
+	t.Parallel()
+	const noCredentials, noTLS = "lack credentials for clients", "TLS between the nodes"
+	checkRefusals(t, chart, "", map[string]string{
+		"replicas=3":        noCredentials,
+		"insecure=null":     noTLS,
+		"tls.mode=required": noCredentials,
+		"auth.secret=users": noTLS,
+
+		"auth.secret=users,tls.mode=optional":                                    noTLS,
+		"tls.mode=required,clientTLS.mode=required":                              noCredentials,
+		"tls.mode=required,clientTLS.mode=optional,clientTLS.verifyClients=true": noCredentials,
+	})
+	for _, values := range []string{
+		"auth.secret=users",
+		"clientTLS.mode=required,clientTLS.verifyClients=true",
+		"args={--secret-file=/vault/secrets}",
+		"extraEnv[0].name=PCLUSTER_SECRET_FILE,extraEnv[0].value=/vault/secrets",
+	} {
+		if _, isInsecure := flags(install(t, chart, "names", "--set=tls.mode=required,"+values).node())["insecure"]; isInsecure {
+			t.Errorf("%s: the nodes get --insecure", values)
+		}
+	}
+}
+
+func TestChartKeepsASizeAsText(t *testing.T) {
+	t.Parallel()
+	for _, size := range []string{"0123", "1Gi}"} {
+		out, err := helm(t, "template", "names", chart, trial, "--set-string=storage.size="+size)
+		if want := `{storage: "` + size + `"}`; err != nil || !strings.Contains(out, want) {
+			t.Errorf("got %v and %q, want %s", err, out, want)
+		}
+	}
+}
+
 func TestChartSeparateMachines(t *testing.T) {
 	t.Parallel()
-	spread := install(t, chart, "names", "--set", "separateMachines=true,replicas=5").pod().TopologySpreadConstraints[0]
+	spread := install(t, chart, "names", trial, "--set", "separateMachines=true,replicas=5").pod().TopologySpreadConstraints[0]
 	if spread.TopologyKey != corev1.LabelHostname || !is(spread.MinDomains, 5) {
 		t.Errorf("got %v, want five machines", spread)
 	}
@@ -344,10 +382,10 @@ func TestChartOlderValues(t *testing.T) {
 	t.Parallel()
 	const missing = "networkPolicy=null,separateMachines=null,certManager=null,prometheusRule=null,fullnameOverride=null," +
 		"podLabels=null,serviceAccountName=null,acl.administrator=null,clientTLS.adminSecret=null"
-	if !install(t, chart, "names", "--set", missing).same(install(t, chart, "names")) {
+	if !install(t, chart, "names", trial, "--set", missing).same(install(t, chart, "names", trial)) {
 		t.Error("missing keys do not mean the defaults")
 	}
-	m := install(t, chart, "names", "--set-json", `extraVolumes=[{"name":"own","emptyDir":{}}],extraVolumeMounts=[{"name":"own","mountPath":"/tmp"}]`)
+	m := install(t, chart, "names", trial, "--set-json", `extraVolumes=[{"name":"own","emptyDir":{}}],extraVolumeMounts=[{"name":"own","mountPath":"/tmp"}]`)
 	if mounts := m.node().VolumeMounts; len(mounts) != 2 || mounts[1].Name != "own" {
 		t.Errorf("got %v, want the data and the values' /tmp", mounts)
 	}
@@ -355,7 +393,7 @@ func TestChartOlderValues(t *testing.T) {
 
 func TestChartLetsExtraEnvReplaceVariables(t *testing.T) {
 	t.Parallel()
-	node := install(t, chart, "names", "--set=extraEnvReplaces=true", `--set-json=extraEnv=[{"name": "HEAP", "value": "400"},
+	node := install(t, chart, "names", trial, "--set=extraEnvReplaces=true", `--set-json=extraEnv=[{"name": "HEAP", "value": "400"},
 		{"name": "GOMEMLIMIT", "value": "$(HEAP)MiB"}, {"name": "POD_NAMESPACE", "value": "prod"}]`).node()
 	expanded := map[string]string{}
 	for _, v := range node.Env {

@@ -43,7 +43,7 @@ func (e existing) chart(t *testing.T) string {
 func (e existing) nested(t *testing.T) string {
 	t.Helper()
 	versions := map[string]any{}
-	for kind, version := range map[string]string{"Secret": "v1", "StatefulSet": "apps/v1", "Certificate": "cert-manager.io/v1"} {
+	for kind, version := range map[string]string{"Secret": "v1", "StatefulSet": "apps/v1", "Certificate": "cert-manager.io/v1", "NetworkPolicy": "networking.k8s.io/v1"} {
 		namespaces := map[string]map[string]json.RawMessage{"prod": {}, "cert-manager": {}}
 		for key, object := range e {
 			if place, ok := strings.CutPrefix(key, kind+" "); ok {
@@ -72,9 +72,30 @@ func runningNodes(t *testing.T, flags ...string) existing {
 
 func TestChartSaysToDeleteTheVolumesOfATrial(t *testing.T) {
 	t.Parallel()
-	out, err := helm(t, "template", "broker", runningNodes(t).chart(t), "--namespace=prod", production)
+	out, err := helm(t, "template", "broker", runningNodes(t, trial).chart(t), "--namespace=prod", production)
 	if err == nil || !strings.Contains(out, "delete its volumes") {
 		t.Errorf("got %v and %q, want a refusal with that advice", err, out)
+	}
+}
+
+func TestChartDoesNotNarrowAnOpenPolicyUnasked(t *testing.T) {
+	t.Parallel()
+	const ownNamespace = `--set-json=networkPolicy.from=[{"podSelector": {}}]`
+	for _, row := range []struct {
+		rule, flag string
+		isRefused  bool
+	}{
+		{`{"ports": [{"port": "pyro"}]}`, trial, true},
+		{`{"from": [{"namespaceSelector": {}}]}`, trial, true},
+		{`{"ports": [{"port": "pyro"}]}`, ownNamespace, false},
+		{`{"ports": [{"port": "pyro"}]}`, "--set=networkPolicy.enabled=false", false},
+		{`{"from": [{"podSelector": {}}]}`, trial, false},
+	} {
+		installed := existing{"NetworkPolicy prod broker": `{"spec": {"ingress": [{"from": [{"podSelector": {}}]}, ` + row.rule + `]}}`}
+		out, err := helm(t, "template", "broker", installed.chart(t), "--namespace=prod", "--is-upgrade", trial, row.flag)
+		if (err != nil) != row.isRefused || strings.Contains(out, "Set networkPolicy.from") != row.isRefused {
+			t.Errorf("%s with %s: got %v and %q, want a refusal: %v", row.rule, row.flag, err, out, row.isRefused)
+		}
 	}
 }
 
@@ -150,7 +171,7 @@ func TestChartGuardsTheClientsCA(t *testing.T) {
 		{"return from a Secret of another issuer", manual.with(corpCert, existingSecret("prod", "broker-client-tls", "mine", "own")), corp + "," + confirm + "broker-client-tls", false, mountsIssued},
 		{"return to the chart's CA from another issuer", manual.with(serving, root("prod", "present"), existingSecret("prod", "broker-client-tls", "mine", "own")), confirm + "broker-client-tls", false, mountsIssued},
 		{"keep a Secret, with clients", manual.with(serving), "certManager.clients={ann}", true, confirm + "broker-client-tls"},
-		{"leave a Secret and TLS", own, "clientTLS.mode=off,clientTLS.verifyClients=false,clientTLS.toServers=false", false, "without encryption"},
+		{"leave a Secret and TLS", own, "clientTLS.mode=off,clientTLS.verifyClients=false,clientTLS.toServers=false,insecure=true", false, "without encryption"},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			t.Parallel()
@@ -166,7 +187,7 @@ func TestChartGuardsTheClientsCA(t *testing.T) {
 // Client-side apply would delete both entries if the chart dropped one.  Argo CD renders without lookups.
 func TestChartKeepsARepeatedVariable(t *testing.T) {
 	t.Parallel()
-	out, err := helm(t, "template", "broker", chart, "--namespace=prod", "--set=extraEnv[0].name=GOMEMLIMIT")
+	out, err := helm(t, "template", "broker", chart, trial, "--namespace=prod", "--set=extraEnv[0].name=GOMEMLIMIT")
 	if err != nil || strings.Count(out, "name: GOMEMLIMIT") != 2 {
 		t.Errorf("got %v and %q, want GOMEMLIMIT twice", err, out)
 	}

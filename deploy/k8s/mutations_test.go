@@ -113,8 +113,8 @@ func TestRulesCanFail(t *testing.T) {
 		{"TLS with a file less", "want --insecure or all files", func(m *manifests) { setArg(m.node(), "insecure", "--node-cert=/tls/tls.crt") }},
 		{"TLS without the volume", "--node-cert=/tls/tls.crt is in no volume", func(m *manifests) { setArg(m.node(), "insecure", "--node-cert=/tls/tls.crt") }},
 
-		{"TLS and insecure", "want --insecure just with --node-tls=optional", func(m *manifests) {
-			m.node().Args = append(m.node().Args, "--node-cert=/tls/c", "--node-key=/tls/k", "--node-ca=/tls/ca")
+		{"closed and insecure", "want --insecure just while", func(m *manifests) {
+			m.node().Args = append(m.node().Args, "--node-cert=/tls/c", "--node-key=/tls/k", "--node-ca=/tls/ca", "--tls-client-ca=/tls/ca")
 		}},
 
 		{"no budget", "0 budgets", func(m *manifests) { m.budgets = nil }},
@@ -124,6 +124,7 @@ func TestRulesCanFail(t *testing.T) {
 		{"spread of others", "the spread over kubernetes.io/hostname does not select", func(m *manifests) {
 			m.pod().TopologySpreadConstraints[0].LabelSelector.MatchLabels["app.kubernetes.io/name"] = "x"
 		}},
+		{"clients from everywhere", "lets everybody", func(m *manifests) { m.policies[0].Spec.Ingress[1].From = nil }},
 		{"raft for all", "lets strangers", func(m *manifests) { m.policies[0].Spec.Ingress[0].From = nil }},
 		{"raft for all namespaces", "lets strangers", func(m *manifests) {
 			m.policies[0].Spec.Ingress[0].From[0].NamespaceSelector = m.policies[0].Spec.Ingress[0].From[0].PodSelector

@@ -97,8 +97,9 @@ func TestSwitchOnTLS(t *testing.T) {
 		return all
 	}
 	files := map[string]string{"node-cert": "/tls/tls.crt", "node-key": "/tls/tls.key", "node-ca": "/tls/ca.crt"}
+	files["insecure"] = "" // clients still need no credentials
 	first := maps.Clone(files)
-	first["node-tls"], first["insecure"] = "optional", ""
+	first["node-tls"] = "optional"
 	for _, step := range []struct {
 		install string
 		want    map[string]string
@@ -341,9 +342,10 @@ func checkTLS(p *problems, s *appsv1.StatefulSet) {
 	}
 	_, insecure := given["insecure"]
 	p.require(files == 3 || files == 0 && insecure, "StatefulSet %s: want --insecure or all files for TLS, got %v", s.Name, given)
-	// With TLS --insecure would go unnoticed, unless nodes may do without: that is what it allows
-	// then.
-	p.require(files == 0 || insecure == (given["node-tls"] == "optional"), "StatefulSet %s: want --insecure just with --node-tls=optional, got %v", s.Name, given)
+	hasSecrets := slices.ContainsFunc(c.Env, func(v corev1.EnvVar) bool { return v.Name == "PCLUSTER_SECRET_FILE" })
+	authenticates := hasSecrets || given["tls-client-ca"] != "" && given["tls"] != "optional"
+	isClosed := authenticates && files == 3 && given["node-tls"] != "optional"
+	p.require(insecure != isClosed, "StatefulSet %s: want --insecure just while a port admits strangers, got %v", s.Name, given)
 	for _, v := range s.Spec.Template.Spec.Volumes {
 		p.require(v.Secret == nil || is(v.Secret.DefaultMode, 0o440), "StatefulSet %s: others may read Secret %s", s.Name, v.Name)
 	}
@@ -369,6 +371,7 @@ func checkProtection(p *problems, m *manifests, w workload) {
 		for _, rule := range policy.Spec.Ingress {
 			for _, port := range rule.Ports {
 				number := containerPort(w.container(), *port.Port)
+				p.require(len(rule.From) > 0, "NetworkPolicy %s lets everybody to port %s", policy.Name, port.Port.String())
 				p.require(number != 0, "NetworkPolicy %s: port %s does not exist", policy.Name, port.Port.String())
 				p.require(number != raftPort || len(rule.From) == 1 && selects(rule.From[0].PodSelector, w.template.Labels) && rule.From[0].NamespaceSelector == nil,
 					"NetworkPolicy %s lets strangers to the port between the nodes", policy.Name)

@@ -69,7 +69,8 @@ spec:
         - --expect=3
         - --join=broker-0.broker-nodes.$(POD_NAMESPACE).svc:9092,broker-1.broker-nodes.$(POD_NAMESPACE).svc:9092,broker-2.broker-nodes.$(POD_NAMESPACE).svc:9092
         - --log-format=json
-        # Plain TCP among the nodes, which nobody else can reach where network.yaml is enforced; overlays/tls has mutual TLS.
+        # Clients need no credentials, and the nodes talk plain TCP, so only network.yaml keeps strangers out. Keep this
+        # flag until clients are authenticated, and the nodes have the mutual TLS of overlays/tls.
         - --insecure
         env:
         - name: POD_NAME

@@ -1,4 +1,9 @@
-# These defaults are for trying things out. values-production.yaml has those for real work.
+# These defaults are for trying things out, with insecure=true. values-production.yaml has those for real work.
+
+# The chart requires tls.mode=required, and credentials for clients: auth.secret, or clientTLS.verifyClients with
+# clientTLS.mode=required. This value waives both, for a trial or while you secure a running cluster. Whatever
+# you have configured stays in force.
+insecure: false
 
 # Names the objects in place of the release's name (RELEASE below). Set it if this chart is a dependency of another.
 # Never change it later: nodes with another name get new, empty volumes.
@@ -36,8 +41,8 @@ separateMachines: false
 # The policy admits only nodes to the Raft port. If you switch it off, set tls.mode to "required".
 networkPolicy:
   enabled: true
-  # Who may connect to the ports for clients and Prometheus, as in a NetworkPolicy. [{podSelector: {}}] is the
-  # release's namespace. An empty list admits everybody, whatever your other policies say.
+  # Who may connect to the ports for clients and Prometheus, as in a NetworkPolicy. An empty list means
+  # [{podSelector: {}}], which is the release's namespace. [{namespaceSelector: {}}] is every pod.
   from: []
 
 # TLS between the nodes. To switch it on in a running cluster, upgrade to "optional" first, then to
@@ -72,7 +77,7 @@ auth:
   key: secrets
 
 # Rules as in docs/rights.md, such as [{who: admin, may: all}, {who: anyone, may: lookup}]. They replace
-# the cluster's whenever a node starts. An empty list leaves the cluster's rules as they are.
+# the cluster's whenever you change them. An empty list leaves the cluster's rules as they are.
 acl:
   rules: []
   # With a name here, a Job stops an install, upgrade or rollback whose rules are invalid, or do not let this user administer.

@@ -121,7 +121,7 @@ func (s *testRun) upgradeReleased(ctx context.Context) (string, error) {
 	if err := ns("register", "kept", "PYRO:kept@localhost:1"); err != nil {
 		return "", err
 	}
-	if err := s.upgrade(ctx, k, "broker", nodesChart, "--set=image="+s.nodeImage()); err != nil {
+	if err := s.upgrade(ctx, k, "broker", nodesChart, "--set=insecure=true,image="+s.nodeImage(), `--set-json=networkPolicy.from=[{"podSelector": {}}]`); err != nil {
 		return "", err
 	}
 	if _, err := k.run(ctx, "rollout", "status", "statefulset/broker", "--timeout="+s.opts.limit.String()); err != nil {

@@ -42,8 +42,10 @@ auth:
   key: secret
 
 # For the mode "server".
-server:
-  enforceACL: true # direct calls bypass the nodes, so a server must check them itself
+server: {}
+  # A server admits only the callers that the nodes would admit, and applies the ACL. With false it serves everybody.
+  # true is like acl=True in pc.serve.
+  # enforceACL: false
 
 # For the mode "worker".
 worker:
@@ -82,6 +84,7 @@ podDisruptionBudget:
 
 # Lets only the nodes, and the peers in "from", call the pods. Everybody may still reach httpPort.
 # The clients of a group call its pods directly, so they must be in "from", or use the nodes' router (--route).
+# Replicated stock servers always get this policy, because whoever reaches them could replace their state.
 networkPolicy:
   enabled: false
   from: [] # as in a NetworkPolicy

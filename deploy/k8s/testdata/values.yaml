@@ -1,3 +1,4 @@
+tls: {mode: required}
 clientTLS: {mode: required, verifyClients: true}
 auth: {secret: clients}
 acl:

@@ -42,6 +42,35 @@
 {{- if and .Values.restore.claim (not .Values.restore.from) .Release.IsInstall }}
 {{- fail "restore.claim needs restore.from, such as /backups" }}
 {{- end }}
+{{- include "pyro-cluster.securityChecks" . }}
+{{- include "pyro-cluster.installedPolicyChecks" . }}
+{{- end }}
+
+{{/* Refuses nodes that strangers could use. That also stops an upgrade which has forgotten its values. */}}
+{{- define "pyro-cluster.securityChecks" }}
+{{- $missing := list }}
+{{- if not (or (include "pyro-cluster.requiresCertificate" .) (include "pyro-cluster.requiresSecret" .)) }}
+{{- $missing = append $missing "credentials for clients (auth.secret, or clientTLS.verifyClients=true with clientTLS.mode=required)" }}
+{{- end }}
+{{- if ne .Values.tls.mode "required" }}
+{{- $missing = append $missing "TLS between the nodes (tls.mode=required)" }}
+{{- end }}
+{{- if and $missing (not .Values.insecure) }}
+{{- fail (printf "the values lack %s. With cert-manager, a new installation needs only --set certManager.enabled=true,tls.mode=required,clientTLS.mode=required,clientTLS.verifyClients=true,clientTLS.toServers=true: see docs/kubernetes-security.md. For a trial, or until you have secured a running cluster, set insecure=true" (join " and " $missing)) }}
+{{- end }}
+{{- end }}
+
+{{/* Refuses to narrow an open policy unasked, which would cut off running programs in other namespaces. */}}
+{{- define "pyro-cluster.installedPolicyChecks" }}
+{{- if and (include "pyro-cluster.hasNetworkPolicy" .) (not (.Values.networkPolicy).from) }}
+{{- with lookup "networking.k8s.io/v1" "NetworkPolicy" .Release.Namespace (include "pyro-cluster.name" .) }}
+{{- range .spec.ingress }}
+{{- if or (not .from) (has (dict "namespaceSelector" dict) .from) }}
+{{- fail "the installed NetworkPolicy admits everybody, and this upgrade would admit only the nodes' namespace. Set networkPolicy.from to those who connect, including Prometheus: [{podSelector: {}}] is this namespace, and [{namespaceSelector: {}}] is every pod. See docs/kubernetes-security.md#limit-who-can-connect" }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
 {{- end }}
 
 {{- define "pyro-cluster.certManagerChecks" }}

@@ -27,3 +27,19 @@ app.kubernetes.io/part-of: pyro-cluster
 {{- define "pyro-cluster.hasNetworkPolicy" }}
 {{- if dig "enabled" true (.Values.networkPolicy | default dict) }}true{{ end }}
 {{- end }}
+
+{{/* Not empty if clients need a certificate. */}}
+{{- define "pyro-cluster.requiresCertificate" }}
+{{- if and .Values.clientTLS.verifyClients (eq .Values.clientTLS.mode "required") }}true{{ end }}
+{{- end }}
+
+{{/* Not empty if clients need a secret. Its file may also come from a volume of the user's own. */}}
+{{- define "pyro-cluster.requiresSecret" }}
+{{- if .Values.auth.secret }}true{{ end }}
+{{- range .Values.args }}
+{{- if hasPrefix "--secret-file=" . }}true{{ end }}
+{{- end }}
+{{- range .Values.extraEnv }}
+{{- if eq .name "PCLUSTER_SECRET_FILE" }}true{{ end }}
+{{- end }}
+{{- end }}

@@ -52,7 +52,7 @@ seccompProfile: {type: RuntimeDefault}
 {{- end }}
 
 {{- define "pyro-cluster.args" }}
-{{- if ne .Values.tls.mode "required" }}
+{{- if .Values.insecure }}
 - --insecure
 {{- end }}
 {{- if ne .Values.tls.mode "off" }}
@@ -217,7 +217,7 @@ A variable can refer only to earlier ones, so those that the chart takes from th
 {{- define "pyro-cluster.claim" }}
 accessModes: [ReadWriteOnce]
 resources:
-  requests: {storage: {{ .size }}}
+  requests: {storage: {{ quote .size }}}
 {{- with .class }}
 storageClassName: {{ quote . }}
 {{- end }}

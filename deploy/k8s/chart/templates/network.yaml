@@ -1,7 +1,7 @@
 {{- $name := include "pyro-cluster.name" . -}}
 {{- if include "pyro-cluster.hasNetworkPolicy" . }}
-# Only nodes may connect to the port between nodes. Clients and Prometheus may connect from everywhere,
-# unless networkPolicy.from names them. This works only if the cluster's network enforces policies.
+# Only nodes may connect to the port between nodes. Clients and Prometheus may connect from this namespace,
+# or from what networkPolicy.from names. This works only if the cluster's network enforces policies.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -23,11 +23,13 @@ spec:
   - ports:
     - {protocol: TCP, port: pyro}
     - {protocol: TCP, port: http}
-    {{- with (.Values.networkPolicy).from }}
     from:
+    {{- with (.Values.networkPolicy).from }}
     - podSelector: # for commands that are run in a node's pod
         matchLabels:
           {{- include "pyro-cluster.selectorLabels" $ | nindent 10 }}
     {{- toYaml . | nindent 4 }}
+    {{- else }}
+    - podSelector: {}
     {{- end }}
 {{- end }}

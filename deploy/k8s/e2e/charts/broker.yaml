@@ -8,7 +8,7 @@ acl:
   - {who: stock, may: ["register:stock*", "lookup:stock*"]}
   - {who: shop, may: ["lookup:bank", "call:bank.*"]}
 podLabels: {pyro-cluster/story: "yes"}
-networkPolicy: {from: []}
+networkPolicy: {from: [{namespaceSelector: {}}]} # the test makes further namespaces
 
 # The test needs no Prometheus operator, and scrapes by itself.
 podMonitor: {enabled: false}

@@ -15,7 +15,7 @@
 {{- fail (printf "podLabels has %s, by which the chart finds its pods. Remove it" .) }}
 {{- end }}
 {{- end }}
-{{- if and .Values.networkPolicy.from (not .Values.networkPolicy.enabled) }}
+{{- if and .Values.networkPolicy.from (not (include "pyro-cluster-server.hasNetworkPolicy" .)) }}
 {{- fail "networkPolicy.from has no effect while networkPolicy.enabled is false" }}
 {{- end }}
 {{- if and .Values.podMonitor.enabled (or (eq .Values.mode "stock") (not .Values.httpPort)) }}
@@ -50,7 +50,7 @@
 {{- $isOptional := eq .Values.tls.clientCert "optional" }}
 {{- if and (or $isOptional .Values.tls.podDomain) (not (include "pyro-cluster-server.tlsSecret" .)) }}
 {{- fail "tls has settings, but there is no certificate. Set certManager.enabled or tls.secret" }}
-{{- else if and $isOptional (not (and (eq .Values.mode "server") .Values.server.enforceACL)) }}
-{{- fail "tls.clientCert=optional needs mode=server and server.enforceACL, since nothing else would keep strangers out" }}
+{{- else if and $isOptional (or (ne .Values.mode "server") (eq (include "pyro-cluster-server.enforceACL" .) "false")) }}
+{{- fail "tls.clientCert=optional needs mode=server without server.enforceACL=false, since nothing else would keep strangers out" }}
 {{- end }}
 {{- end }}

@@ -76,6 +76,19 @@ it would reach all running pods, and shut them out when they next connect.
 {{- .Values.tls.podDomain | default (print .Release.Namespace ".pod.cluster.local") }}
 {{- end }}
 
+{{/* "true", "false", or empty if the server keeps its default. */}}
+{{- define "pyro-cluster-server.enforceACL" }}
+{{- if kindIs "bool" (.Values.server).enforceACL }}{{ .Values.server.enforceACL }}{{ end }}
+{{- end }}
+
+{{/* Not empty if the pods get a NetworkPolicy. Only the nodes may call a replicated stock server, which cannot refuse anybody. */}}
+{{- define "pyro-cluster-server.hasNetworkPolicy" }}
+{{- if or .Values.networkPolicy.enabled .Values.sidecar.state }}true{{ end }}
+{{- range .Values.sidecar.args }}
+{{- if regexMatch "^--state(=|$)" . }}true{{ end }}
+{{- end }}
+{{- end }}
+
 {{/* pc.serve gives its calls 20 s, and needs some more to leave and to exit. Jobs take longer than calls. */}}
 {{- define "pyro-cluster-server.graceSeconds" }}
 {{- .Values.terminationGracePeriodSeconds | default (eq .Values.mode "worker" | ternary 620 40) | int }}

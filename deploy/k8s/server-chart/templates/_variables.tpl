@@ -15,7 +15,9 @@ PCLUSTER_SECRET_FILE: /var/run/pyro-cluster/auth/secret
 
 {{- define "pyro-cluster-server.serverVariables" }}
 {{- include "pyro-cluster-server.clientVariables" . }}
-PCLUSTER_SERVE_ACL: {{ quote .Values.server.enforceACL }}
+{{- with include "pyro-cluster-server.enforceACL" . }}
+PCLUSTER_SERVE_ACL: {{ quote . }}
+{{- end }}
 {{- with .Values.httpPort }}
 PCLUSTER_SERVE_HTTP_PORT: {{ quote . }}
 {{- end }}

@@ -1,4 +1,4 @@
-{{- if .Values.networkPolicy.enabled }}
+{{- if include "pyro-cluster-server.hasNetworkPolicy" . }}
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 {{ include "pyro-cluster-server.metadata" . }}
