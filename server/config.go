@@ -15,6 +15,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/auth"
 	"github.com/pyro-cluster/pyro-cluster/gateway"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/versions"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/authn"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -76,8 +77,8 @@ type Config struct {
 	QuorumWait time.Duration
 
 	// Host is the name or IP address that all ports are bound to.  Empty means "localhost".  A wildcard
-	// address such as 0.0.0.0 requires Advertise.  Any address but loopback requires NodeTLS or
-	// Insecure.
+	// address such as 0.0.0.0 requires Advertise.  Any address but loopback requires NodeTLS, and that
+	// clients authenticate by Secret or by a certificate.  Insecure waives both.
 	Host string
 	// Port is the TCP port for Pyro clients.  Zero picks a free one, see [Node.Addr].  Stock clients
 	// look for the name server at 9090.
@@ -114,8 +115,9 @@ type Config struct {
 	NodeURI string
 	// NodeTLSOptional also admits nodes without TLS.  It is for migrating a running cluster.
 	NodeTLSOptional bool
-	// Insecure allows plain TCP between nodes on a Host other than loopback.  Anybody who reaches
-	// RaftPort can then take over the cluster.
+	// Insecure lets a node start on a Host other than loopback although it does not authenticate its
+	// clients, or allows plain TCP between nodes.  Anybody who reaches that port can then take over the
+	// cluster.  It changes nothing else: whatever TLS, NodeTLS and Secret require is still required.
 	Insecure bool
 	// DialTLS returns the configuration for connections that the node opens to object servers: health
 	// checks, routed calls and callbacks of subscribers.  Nil means plain TCP.
@@ -245,6 +247,14 @@ type SupportInfo struct {
 	Log func() []byte
 	// Settings describes the program's configuration.  It is encoded as JSON.
 	Settings any
+}
+
+// policy returns the credentials that clients must present.
+func (c *Config) policy() authn.Policy {
+	return authn.Policy{
+		Secret:      c.Secret,
+		Certificate: c.TLS != nil && !c.TLSOptional && c.TLS().ClientAuth == tls.RequireAndVerifyClientCert,
+	}
 }
 
 // withDefaults returns a copy of c that has defaults in place of zero values, and shares neither

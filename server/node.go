@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"crypto/tls"
 	"log/slog"
 	"net"
 	"sync"
@@ -93,10 +92,7 @@ func New(cfg Config) (*Node, error) {
 		n.log = n.log.With("name", cfg.Name)
 	}
 	n.aborted, n.abort = context.WithCancel(context.Background())
-	n.policy = authn.Policy{
-		Secret:      cfg.Secret,
-		Certificate: cfg.TLS != nil && !cfg.TLSOptional && cfg.TLS().ClientAuth == tls.RequireAndVerifyClientCert,
-	}
+	n.policy = cfg.policy()
 	n.vouchers = authn.NewVouchers()
 	n.dial = core.ProxyOptions{TLSSource: cfg.DialTLS, TLSCommonName: cfg.DialTLSCommonName, MaxMessageBytes: cfg.Limits.MaxMessageBytes}
 	if m := host.Of(cfg.DataDir); m != nil {

@@ -20,19 +20,22 @@ import (
 
 // The fields that several messages mention.
 const (
-	fieldDataDir       field = "DataDir"
-	fieldExpect        field = "Expect"
-	fieldJoin          field = "Join"
-	fieldHost          field = "Host"
-	fieldPort          field = "Port"
-	fieldRaftPort      field = "RaftPort"
-	fieldBroadcastPort field = "BroadcastPort"
-	fieldHTTPPort      field = "HTTP.Port"
-	fieldAdvertise     field = "Advertise"
-	fieldRaftAdvertise field = "RaftAdvertise"
-	fieldTLS           field = "TLS"
-	fieldNodeTLS       field = "NodeTLS"
-	fieldInsecure      field = "Insecure"
+	fieldDataDir         field = "DataDir"
+	fieldExpect          field = "Expect"
+	fieldJoin            field = "Join"
+	fieldHost            field = "Host"
+	fieldPort            field = "Port"
+	fieldRaftPort        field = "RaftPort"
+	fieldBroadcastPort   field = "BroadcastPort"
+	fieldHTTPPort        field = "HTTP.Port"
+	fieldAdvertise       field = "Advertise"
+	fieldRaftAdvertise   field = "RaftAdvertise"
+	fieldTLS             field = "TLS"
+	fieldNodeTLS         field = "NodeTLS"
+	fieldTLSOptional     field = "TLSOptional"
+	fieldNodeTLSOptional field = "NodeTLSOptional"
+	fieldSecret          field = "Secret"
+	fieldInsecure        field = "Insecure"
 )
 
 // Validate reports the first invalid or contradictory value, as a *[ConfigError].  It checks whether
@@ -40,7 +43,7 @@ const (
 func (c Config) Validate() error {
 	c = c.withDefaults()
 	for _, check := range []func() error{
-		c.checkIdentity, c.checkAddresses, c.checkPeers, c.checkSecurity, c.checkACL, c.checkServices, c.checkLimits, c.checkBackup, c.checkGateway, c.checkBootstrap,
+		c.checkIdentity, c.checkAddresses, c.checkPeers, c.checkSecurity, c.checkExposure, c.checkACL, c.checkServices, c.checkLimits, c.checkBackup, c.checkGateway, c.checkBootstrap,
 	} {
 		if err := check(); err != nil {
 			return err
@@ -122,19 +125,35 @@ func (c *Config) checkPeers() error {
 	return nil
 }
 
+// checkExposure refuses a node that would admit strangers from other machines, as clients or as nodes.
+// All ports for clients share one policy, so it covers the router, the gateway and the web UI too.
+func (c *Config) checkExposure() error {
+	if c.Insecure || listener.IsLoopback(c.Host) {
+		return nil
+	}
+	admitsEverybody := !c.policy().Closed()
+	switch {
+	case admitsEverybody && c.TLSOptional:
+		return invalid(fieldTLSOptional, textf("%s admits clients without credentials on %s %s", fieldTLSOptional, fieldHost, c.Host),
+			textf("give %s, or give %s until all clients need a certificate", fieldSecret, fieldInsecure))
+	case admitsEverybody:
+		return invalid(fieldSecret, textf("anybody who reaches %s %s could read and change the cluster's data", fieldHost, c.Host),
+			textf("give %s, or a %s that requires client certificates, or %s", fieldSecret, fieldTLS, fieldInsecure))
+	case c.NodeTLS == nil:
+		return invalid(fieldNodeTLS, textf("nodes would talk plain TCP on %s %s", fieldHost, c.Host), textf("give %s, or %s", fieldNodeTLS, fieldInsecure))
+	case c.NodeTLSOptional:
+		return invalid(fieldNodeTLSOptional, textf("%s allows plain TCP on %s %s", fieldNodeTLSOptional, fieldHost, c.Host),
+			textf("give %s as well until all nodes have TLS", fieldInsecure))
+	}
+	return nil
+}
+
 func (c *Config) checkSecurity() error {
-	const nodeOptional, optional field = "NodeTLSOptional", "TLSOptional"
-	exposed := !c.Insecure && !listener.IsLoopback(c.Host)
 	switch {
 	case c.NodeTLSOptional && c.NodeTLS == nil:
-		return invalid(nodeOptional, textf("%s without certificates", nodeOptional), textf("give %s", fieldNodeTLS))
+		return invalid(fieldNodeTLSOptional, textf("%s without certificates", fieldNodeTLSOptional), textf("give %s", fieldNodeTLS))
 	case c.TLSOptional && c.TLS == nil:
-		return invalid(optional, textf("%s without a certificate", optional), textf("give %s", fieldTLS))
-	case exposed && c.NodeTLS == nil:
-		return invalid(fieldNodeTLS, textf("nodes would talk plain TCP on %s %s", fieldHost, c.Host), textf("give %s, or %s", fieldNodeTLS, fieldInsecure))
-	case exposed && c.NodeTLSOptional:
-		return invalid(nodeOptional, textf("%s allows plain TCP on %s %s", nodeOptional, fieldHost, c.Host),
-			textf("give %s as well until all nodes have TLS", fieldInsecure))
+		return invalid(fieldTLSOptional, textf("%s without a certificate", fieldTLSOptional), textf("give %s", fieldTLS))
 	case c.NodeTLS != nil && c.NodeTLS() == nil:
 		return invalid(fieldNodeTLS, textf("%s returns nil", fieldNodeTLS), text{})
 	case c.TLS == nil:

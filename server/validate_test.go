@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"crypto/tls"
 	"errors"
 	"net"
@@ -13,6 +14,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/gateway"
 )
+
+func noSecret(context.Context, any) error { return errors.New("no secret is valid") }
 
 func TestValidate(t *testing.T) {
 	t.Parallel()
@@ -30,7 +33,7 @@ func TestValidate(t *testing.T) {
 		{func(c *Config) { c.NextACL = func() (string, error) { return "", nil } }, "NextACL", "no effect without Config.ACL"},
 		{func(c *Config) { c.Host = "localhost:9090" }, "Host", "the port as Config.Port"},
 		{func(c *Config) { c.Host = "0.0.0.0" }, "Host", "Config.Advertise"},
-		{func(c *Config) { c.Host = "192.0.2.1" }, "NodeTLS", "give Config.NodeTLS, or Config.Insecure"},
+		{func(c *Config) { c.Host, c.Secret = "192.0.2.1", noSecret }, "NodeTLS", "give Config.NodeTLS, or Config.Insecure"},
 		{func(c *Config) { c.HTTP.Port = -1 }, "HTTP.Port", "Config.HTTP.Port is -1"},
 		{func(c *Config) { c.Join = []string{"n1"} }, "Join", "Config.RaftPort"},
 		{func(c *Config) { c.PeerService = "peers" }, "PeerService", "host:port"},
@@ -53,6 +56,39 @@ func TestValidate(t *testing.T) {
 		_, err := New(cfg)
 		if e, ok := errors.AsType[*ConfigError](err); !ok || e.Field != tt.field || !strings.Contains(err.Error(), tt.want) || strings.Contains(err.Error(), "--") {
 			t.Errorf("got %v, want an error of field %s with %q", err, tt.field, tt.want)
+		}
+	}
+}
+
+func TestNodeOnANetworkMustAuthenticateClients(t *testing.T) {
+	t.Parallel()
+	serving := func(clients tls.ClientAuthType) func() *tls.Config {
+		return func() *tls.Config { return &tls.Config{Certificates: make([]tls.Certificate, 1), ClientAuth: clients} }
+	}
+	mutual := serving(tls.RequireAndVerifyClientCert)
+	for _, tt := range []struct {
+		name    string
+		change  func(*Config)
+		refused string // the field of the error
+	}{
+		{"no credentials", func(*Config) {}, "Secret"},
+		{"all addresses", func(c *Config) { c.Host, c.Advertise, c.RaftPort = "::", "localhost", 9092 }, "Secret"},
+		{"only an ACL", func(c *Config) { c.ACL = "rules: [{who: ann, may: all}]" }, "Secret"},
+		{"only encryption", func(c *Config) { c.TLS = serving(tls.NoClientCert) }, "Secret"},
+		{"voluntary certificates", func(c *Config) { c.TLS = serving(tls.VerifyClientCertIfGiven) }, "Secret"},
+		{"optional TLS", func(c *Config) { c.TLS, c.TLSOptional = mutual, true }, "TLSOptional"},
+		{"optional TLS and a secret", func(c *Config) { c.TLS, c.TLSOptional, c.Secret = mutual, true, noSecret }, ""},
+		{"certificates", func(c *Config) { c.TLS = mutual }, ""},
+		{"a secret", func(c *Config) { c.Secret = noSecret }, ""},
+		{"insecure", func(c *Config) { c.Insecure = true }, ""},
+		{"loopback", func(c *Config) { c.Host = "127.0.0.2" }, ""},
+	} {
+		cfg := single(t)
+		cfg.Host, cfg.NodeTLS = "192.0.2.1", mutual
+		tt.change(&cfg)
+		err := cfg.Validate()
+		if e, _ := errors.AsType[*ConfigError](err); (err == nil) != (tt.refused == "") || (e != nil && e.Field != tt.refused) {
+			t.Errorf("%s: got %v, want an error of the field %q", tt.name, err, tt.refused)
 		}
 	}
 }

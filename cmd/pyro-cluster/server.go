@@ -69,6 +69,9 @@ To bootstrap a new cluster, start the nodes with empty data directories.  Set --
 their addresses. Later starts do not need either flag. To add a node to an existing cluster, start it with an empty data
 directory and with --join but without --expect.
 
+On a --host other than loopback, the node starts only if clients must authenticate (--secret-file or --tls-client-ca) and
+the nodes use TLS among themselves (--node-cert), or if you give --insecure.
+
 With --tls-cert and --tls-key, clients connect over TLS. With --tls-client-ca, they also need a certificate from that
 CA (mTLS). With --tls-ca, the node uses TLS for its own connections to group members and to subscribers' callbacks.
 The node reloads these files when they change. See docs/security.md.
@@ -84,7 +87,8 @@ to standard error.`,
   # one of three nodes; run the same command on the other two, each with its own --host
   pyro-cluster server --data-dir /var/lib/pyro-cluster --host n1.example.org --expect 3 \
       --join n1.example.org:9092,n2.example.org:9092,n3.example.org:9092 \
-      --node-cert n1.pem --node-key n1.key --node-ca ca.pem`,
+      --node-cert n1.pem --node-key n1.key --node-ca ca.pem \
+      --tls-cert n1.pem --tls-key n1.key --tls-client-ca ca.pem --tls-ca ca.pem`,
 		Args:   env.Exactly(),
 		PreRun: func(cmd *cobra.Command, _ []string) { f.followPorts(cmd.Flags()) },
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -143,7 +147,7 @@ func (f *serverFlags) add(cmd *cobra.Command) {
 	flags.IntVar(&f.node.MaxCrashes, "max-crashes", 0, "stop retrying a call through the router or the gateway after this `number` of servers have crashed while running it (default: no limit)")
 	f.gateway.Add(flags)
 	flags.BoolVar(&f.noGateway, "no-gateway", false, "disable the HTTP gateway; by default objects whose names match --gateway-expose can be called on --http-port")
-	flags.BoolVar(&f.node.Insecure, "insecure", false, "allow plain TCP between nodes on different machines")
+	flags.BoolVar(&f.node.Insecure, "insecure", false, "start on a --host other than loopback although clients or other nodes need no credentials.  TLS and secrets that you have configured are still required")
 	flags.IntVar(&f.node.Limits.MaxConnections, "max-connections", server.DefaultMaxConnections, "maximum `number` of client connections; the node accepts up to 12.5% more from clients that have fewer connections than the average")
 	flags.IntVar(&f.node.Limits.MaxConnectionsPerClient, "max-connections-per-client", 0, "maximum `number` of connections per client; 0 means no limit.  A client is identified by its authenticated name, or else by its host")
 	flags.IntVar(&f.node.Limits.MaxRate, "max-rate", 0, "maximum `number` of calls per second from one client; further calls wait.  0 means no limit")

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math"
+	"net"
 	"net/url"
 	"os"
 	"strings"
@@ -67,7 +68,31 @@ func (f *serverFlags) config(cmd *cobra.Command) (cfg server.Config, err error) 
 	} else {
 		warnOfUnusedBackupFlags(cmd.Flags(), cfg.Logger)
 	}
-	return cfg, nodeError(cfg.Validate(), env.ExitUsage)
+	return cfg, validate(&cfg)
+}
+
+// validate words the first fault of cfg in terms of flags.
+func validate(cfg *server.Config) error {
+	err := cfg.Validate()
+	if e, ok := errors.AsType[*server.ConfigError](err); ok && e.Field == "Secret" {
+		problem, _ := e.Explain(flagOf)
+		return env.UsageError(errors.New(problem), secureSetUp(cfg))
+	}
+	return nodeError(err, env.ExitUsage)
+}
+
+// secureSetUp returns the fewest steps that close a node which admits everybody.
+func secureSetUp(cfg *server.Config) string {
+	steps := `run "echo admin:$(openssl rand -hex 16) >secrets", and give "--secret-file secrets" to the nodes and their clients.  `
+	if cfg.NodeTLS == nil {
+		host := cmp.Or(cfg.Advertise, cfg.Host)
+		if withoutPort, _, err := net.SplitHostPort(host); err == nil {
+			host = withoutPort
+		}
+		steps += fmt.Sprintf(`For the Raft port, run "pyro-cluster tls init pki" and "pyro-cluster tls issue pki --for node n1 --host %s", `+
+			`and give "--node-cert pki/n1.pem --node-key pki/n1.key --node-ca pki/ca.pem".  `, host)
+	}
+	return steps + "docs/security.md shows how to encrypt the clients' connections, or to require certificates with --tls-client-ca.  To admit everybody, give --insecure"
 }
 
 // never is the duration that disables a feature in a [server.Config].  The flags use 0.
@@ -239,12 +264,14 @@ var configFlags = map[string]string{
 	"DataDir": "--data-dir", "Name": "--name", "Expect": "--expect", "Join": "--join", "Profile": "--profile",
 	"Host": "--host", "Port": "--port", "RaftPort": "--raft-port", "BroadcastPort": "--udp-port", "HTTP.Port": "--http-port",
 	"Advertise": "--advertise", "RaftAdvertise": "--raft-advertise",
-	"TLS": "--tls-cert and --tls-key", "TLSOptional": "--tls optional",
+	"Secret": "--secret-file", "TLS": "--tls-cert and --tls-key", "TLSOptional": "--tls optional",
 	"NodeTLS": "--node-cert, --node-key and --node-ca", "NodeTLSOptional": "--node-tls optional", "Insecure": "--insecure",
 	"ACL": "--acl-file", "AuditLog": "--audit-log", "Route": "--route", "NoRouter": "--no-router", "Autoclean": "--autoclean",
 	"Limits.MaxConnectionsPerClient": "--max-connections-per-client", "Limits.MaxRate": "--max-rate",
 	"Limits.MaxMessageBytes": "--max-message-size", "QuorumWait": "--quorum-wait", "PeerService": "--peer-service",
 }
+
+func flagOf(field string) string { return cmp.Or(configFlags[field], field) }
 
 // nodeError rewords an error of package server in terms of flags.  code is the exit code for a
 // [server.ConfigError].
@@ -253,10 +280,9 @@ func nodeError(err error, code int) error {
 	if !ok {
 		return env.DataError(err)
 	}
-	flag := func(field string) string { return cmp.Or(configFlags[field], field) }
-	if bind := env.BindError(e.Err, flag(e.Field)); env.IsFailure(bind) {
+	if bind := env.BindError(e.Err, flagOf(e.Field)); env.IsFailure(bind) {
 		return bind
 	}
-	problem, hint := e.Explain(flag)
+	problem, hint := e.Explain(flagOf)
 	return env.Fail(code, errors.New(problem), hint)
 }

@@ -47,6 +47,8 @@ func TestErrors(t *testing.T) {
 	empty := filepath.Join(dir, "empty")
 	writeFile(t, empty, "\n \n")
 	ca := testcert.New(t, "ca")
+	secrets := filepath.Join(t.TempDir(), "secrets")
+	writeFile(t, secrets, "ann:5f1c0de95f1c0de9\n")
 	cert, key := ca.Issue(t, "node", cluster.DefaultNodeURI)
 	otherPort := filepath.Join(dir, "other")
 	writeFile(t, filepath.Join(otherPort, "dev.json"), `{"port":1234}`)
@@ -179,12 +181,15 @@ func TestErrors(t *testing.T) {
 		{"all addresses", node("--host", "0.0.0.0", "--insecure"), 2, `server: --host "0.0.0.0" means all addresses, which is none that others could use: say with --advertise under which name this node is reached`},
 		{"advertise nonsense", node("--advertise", "h:x"), 2, `server: --advertise is "h:x": give a host or host:port that others can reach`},
 		{"advertise all addresses", node("--raft-advertise", "0.0.0.0:1"), 2, `server: --raft-advertise is "0.0.0.0:1": give a host or host:port that others can reach`},
-		{"plain on a network", node("--host", "192.0.2.1"), 2, `server: nodes would talk plain TCP on --host 192.0.2.1: give --node-cert, --node-key and --node-ca, or --insecure`},
+		{"plain on a network", node("--host", "192.0.2.1", "--secret-file", secrets), 2, `server: nodes would talk plain TCP on --host 192.0.2.1: give --node-cert, --node-key and --node-ca, or --insecure`},
+		{"open on a network", node("--node-cert", cert, "--node-key", key, "--node-ca", ca.File, "--host", "192.0.2.1"), 2,
+			`server: anybody who reaches --host 192.0.2.1 could read and change the cluster's data: run "echo admin:$(openssl rand -hex 16) >secrets", and give "--secret-file secrets" ` +
+				`to the nodes and their clients.  docs/security.md shows how to encrypt the clients' connections, or to require certificates with --tls-client-ca.  To admit everybody, give --insecure`},
 		{"half of TLS", node("--node-cert", file), 2, `server: --node-cert, --node-key and --node-ca belong together: give all three or none`},
 		{"no certificate", node("--node-cert", file, "--node-key", file, "--node-ca", file), 2, `server: --node-cert, --node-key and --node-ca: TLS: certificate ` + file + ` with key ` + file + `: tls: failed to find any PEM data in certificate input: give PEM files that belong together`},
 		{"TLS without certificates", node("--node-tls", "optional"), 2, `server: --node-tls optional without certificates: give --node-cert, --node-key and --node-ca`},
 		{"no URI for nodes", node("--node-cert", file, "--node-key", file, "--node-ca", file, "--node-uri", "node"), 2, `server: --node-uri is "node": give a URI such as pyro-cluster:node`},
-		{"perhaps plain on a network", node("--node-cert", cert, "--node-key", key, "--node-ca", ca.File, "--node-tls", "optional", "--host", "192.0.2.1"), 2,
+		{"perhaps plain on a network", node("--node-cert", cert, "--node-key", key, "--node-ca", ca.File, "--node-tls", "optional", "--host", "192.0.2.1", "--secret-file", secrets), 2,
 			`server: --node-tls optional allows plain TCP on --host 192.0.2.1: give --insecure as well until all nodes have TLS`},
 		{"half of TLS for clients", node("--tls-cert", file), 2, `server: --tls-cert and --tls-key belong together: give both or none`},
 		{"TLS for clients without a certificate", node("--tls", "optional"), 2, `server: --tls optional without a certificate: give --tls-cert and --tls-key`},

@@ -10,7 +10,7 @@ x-node: &node
   - --host= # all addresses
   - --expect=3
   - --join=node1:9092,node2:9092,node3:9092
-  - --insecure # Compose does not publish the Raft port
+  - --insecure # Compose publishes only the web UI, and only to this machine
   healthcheck:
     test: [CMD, /pyro-cluster, ns, ping]
     interval: 10s

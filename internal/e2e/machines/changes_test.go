@@ -90,7 +90,7 @@ func (s *site) start(n *node, flags ...string) {
 	files := filepath.Join(s.pki, hostName(n.machine))
 	args := append([]string{
 		program, "server", "--data-dir", n.dir, "--name", n.name, "--host", "", "--advertise", hostName(n.machine),
-		"--join", strings.Join(join, ","), "--quorum-wait", "10m", "--acl-file", s.acl,
+		"--join", strings.Join(join, ","), "--quorum-wait", "10m", "--acl-file", s.acl, "--insecure",
 		"--node-cert", files + ".pem", "--node-key", files + ".key", "--node-ca", filepath.Join(s.pki, "ca.pem"),
 	}, flags...)
 	p, err := spawn.Start(n.name, on(s.t, dualStack[n.machine], s.hosts, args...))

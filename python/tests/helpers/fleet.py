@@ -48,7 +48,7 @@ class Change(enum.Enum):
     CLIENT_SECRETS = "give the clients their secrets"
     NODE_SECRETS = "restart the nodes with --secret-file"
     PEER_TLS = "add --node-tls optional"
-    PEER_TLS_REQUIRED = "remove --node-tls and --insecure"
+    PEER_TLS_REQUIRED = "remove --node-tls"
     NODE_TLS = "add --tls optional"
     ROUTED_TLS = "switch the clients that call through the nodes"
     FIRST_MEMBERS_TLS = "switch some members"
@@ -221,8 +221,11 @@ class Fleet:
         line += f" --expect 3 --join {peers} --gateway-expose ''"
         if Change.PEER_TLS in self.done:
             line += f" --node-cert pki/{name}.pem --node-key pki/{name}.key --node-ca pki/ca.pem"
-        if Change.PEER_TLS_REQUIRED not in self.done:
-            line += " --insecure --node-tls optional" if Change.PEER_TLS in self.done else " --insecure"
+            if Change.PEER_TLS_REQUIRED not in self.done:
+                line += " --node-tls optional"
+        authenticates = Change.NODE_SECRETS in self.done or (self.mutual and Change.TLS_REQUIRED in self.done)
+        if not (authenticates and Change.PEER_TLS_REQUIRED in self.done):
+            line += " --insecure"
         if Change.NODE_TLS in self.done:
             line += f" --tls-cert pki/{name}.pem --tls-key pki/{name}.key"
             if self.mutual:
