@@ -137,6 +137,10 @@ def _envelope(target: str, method: str) -> bytes:
     return _serpent.dump((target, method, (placeholder,), {}), bytes_repr=True) + _IN_ANNOTATION
 
 
+def is_packed_call(payload: bytes) -> bool:
+    return payload[:1] == _CALL
+
+
 def is_envelope(payload: bytes) -> bool:
     # The size is limited because open_envelope caches the payload.
     return payload[-len(_IN_ANNOTATION) :] == _IN_ANNOTATION and len(payload) < 1 << 14
@@ -190,7 +194,7 @@ class ServerCodec:
     def loadsCall(self, payload: bytes) -> Any:
         if self._packs:
             self._reply_packed = True
-            if payload[:1] == _CALL:
+            if is_packed_call(payload):
                 target, method, args, kwargs = self._unpack(payload)
                 return target, method, tuple(args), kwargs
             if self._arguments and is_envelope(payload):
@@ -202,12 +206,15 @@ class ServerCodec:
             raise self.proxy_refusal
         if self.is_typed:
             self.notes = self.notes or Notes()
+            if kind == SERPENT:
+                return _serpent.without_classes(_serpent.parse_request(payload), self.notes)
             call = _values.load_plain(kind, payload, self._offsets or b"", self.notes)
             return (call["object"], call["method"], call["params"], call["kwargs"]) if kind == JSON else call
         if kind == MSGPACK:
             return _msgpack.parse(payload, self._offsets or b"", classes=True)
         if kind in (SERPENT, MARSHAL):
-            target, method, args, kwargs = _values.parse(kind, payload)
+            call = _serpent.parse_request(payload) if kind == SERPENT else _values.parse(kind, payload)
+            target, method, args, kwargs = call
             return target, method, serializer.recreate_classes(args), serializer.recreate_classes(kwargs)
         return serializer.loadsCall(payload)
 

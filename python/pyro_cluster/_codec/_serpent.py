@@ -11,6 +11,7 @@ import serpent
 
 from . import _losses, _pydantic
 from ._notes import NAMELESS, Notes
+from ._serpent_cost import DECODER, SMALL
 from ._subclasses import CONTENT_OF, lost_content
 
 
@@ -44,10 +45,14 @@ def dump(value: object, bytes_repr: bool) -> bytes:
 
 
 def parse(payload: bytes) -> Any:
-    try:
+    with contextlib.suppress(TypeError, ValueError):  # A handler would keep the first syntax tree beside the second.
         return serpent.loads(payload)
-    except (TypeError, ValueError):
-        return ast.literal_eval(_Repair().visit(ast.parse(str(payload, "utf-8"), mode="eval")))
+    return ast.literal_eval(_Repair().visit(ast.parse(str(payload, "utf-8"), mode="eval")))
+
+
+def parse_request(payload: bytes) -> Any:
+    """Like ``parse``, for a server, which may get many requests at once."""
+    return parse(payload) if len(payload) <= SMALL else DECODER.run(parse, payload)
 
 
 class _Repair(ast.NodeTransformer):

@@ -68,6 +68,8 @@ def loads_from_stranger(serializer: Serializer, payload: bytes) -> Any:
     """Return the plain data in a payload. Only a custom serializer may still build objects."""
     if serializer.serializer_id == MARSHAL:
         return _marshal.parse(payload, strict=True)
+    if serializer.serializer_id == SERPENT:
+        return _serpent.parse_request(payload)
     if serializer.serializer_id in _PYROS_OWN:
         return parse(serializer.serializer_id, payload)
     return serializer.loads(payload)

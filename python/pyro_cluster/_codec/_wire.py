@@ -5,7 +5,7 @@ from __future__ import annotations
 import functools
 import struct
 import zlib
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 
 from Pyro5 import config
 from Pyro5.errors import MessageTooLargeError, ProtocolError
@@ -18,6 +18,8 @@ _FRAME = struct.Struct("!6sBxHHII18xH")
 _ANNOTATION = struct.Struct("!4sI")
 MIN_COMPRESSED = 101
 _LARGE = 128 << 10
+_INFLATE_STEP = 1 << 10  # These compressed bytes inflate to about 1 MiB at most.
+_INFLATED_ONCE = 8 << 20
 
 PREFIX = b"PYRO" + PROTOCOL_VERSION.to_bytes(2, "big")
 MAGIC = 0x4DC5
@@ -109,7 +111,7 @@ class Message(ReceivingMessage):  # type: ignore[misc]
         self.size: int = HEADER_SIZE + annotated + size
 
     def complete(self, received: bytes, limit: int | None = None) -> None:
-        """Parse the body, given at least ``size`` bytes. It may inflate to ``limit`` bytes."""
+        """Parse the body, given at least ``size`` bytes. It may inflate to ``limit`` bytes, or MAX_MESSAGE_SIZE."""
         view: bytes = memoryview(received)  # type: ignore[assignment]
         at, end = HEADER_SIZE, HEADER_SIZE + self.annotations_size
         self.annotations = annotations = {}
@@ -122,18 +124,30 @@ class Message(ReceivingMessage):  # type: ignore[misc]
                 raise ValueError("an annotation exceeds their total size")
             self.data = view[end : self.size]
             if self.flags & FLAGS_COMPRESSED:
-                self._inflate(limit)
+                self._inflate(config.MAX_MESSAGE_SIZE if limit is None else limit)
         except (struct.error, zlib.error, ValueError) as error:
             raise ProtocolError(f"invalid message: {error}") from error
 
-    def _inflate(self, limit: int | None) -> None:
-        inflater = zlib.decompressobj()
-        self.data = inflater.decompress(self.data, 0 if limit is None else limit + 1)
-        if limit is not None and len(self.data) + self.annotations_size > limit:
-            raise MessageTooLargeError(f"the message inflates to more than {limit} bytes")
-        if not inflater.eof:
-            raise ValueError("the compressed data is truncated")
+    def _inflate(self, limit: int) -> None:
+        """Inflate the data. Large data is measured first, so that its refusal takes little memory."""
+        size, kept = 0, []
+        for piece in _inflated_pieces(self.data):
+            size += len(piece)
+            if size + self.annotations_size > limit:
+                raise MessageTooLargeError(f"the message inflates to more than {limit} bytes")
+            if size <= _INFLATED_ONCE:
+                kept.append(piece)
+        self.data = b"".join(kept) if size <= _INFLATED_ONCE else zlib.decompress(self.data, bufsize=size)
         self.flags &= ~FLAGS_COMPRESSED
+
+
+def _inflated_pieces(compressed: bytes) -> Iterator[bytes]:
+    inflater = zlib.decompressobj()
+    for start in range(0, len(compressed), _INFLATE_STEP):
+        yield inflater.decompress(compressed[start : start + _INFLATE_STEP])
+        if inflater.eof:
+            return
+    raise ValueError("the compressed data is truncated")
 
 
 @functools.cache

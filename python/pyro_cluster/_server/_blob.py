@@ -6,7 +6,7 @@ from typing import Any
 
 from Pyro5 import client
 
-from .._codec import _annotations, _marshal, _values
+from .._codec import _annotations, _marshal, _serpent, _values
 from ._failures import serializer_of
 
 
@@ -15,7 +15,12 @@ class SerializedBlob(client.SerializedBlob):  # type: ignore[misc]
 
     def deserialized(self) -> Any:
         request = self._data
-        _target, _method, arguments, _keywords = _values.loads(serializer_of(request), request.data)
+        serializer = serializer_of(request)
+        if serializer.serializer_id == _values.SERPENT:
+            call = serializer.recreate_classes(_serpent.parse_request(request.data))
+        else:
+            call = _values.loads(serializer, request.data)
+        _target, _method, arguments, _keywords = call
         return arguments
 
 

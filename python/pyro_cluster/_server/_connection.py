@@ -91,7 +91,7 @@ class Connection(socketutil.SocketConnection):  # type: ignore[misc]
             received = buffer.received()
         if not fits:
             raise errors.MessageTooLargeError(f"the message has {size} bytes, and the server takes {largest}")
-        message.complete(received, limit)
+        message.complete(received, largest)
 
     def receive(self, size: int) -> bytes:
         data: bytes = self.sock.recv(size)

@@ -17,7 +17,8 @@ from typing import Any
 
 from Pyro5 import config, errors, protocol, serializers, socketutil
 
-from .._codec import _annotations, _values
+from .._codec import _annotations, _serpent_cost, _values
+from .._codec._encoding import is_packed_call
 from .._codec._wire import MAX_HANDSHAKE_BYTES, Message
 from .._io._keepalive import keep_alive
 from .._io._open_files import max_open_files, raise_file_limit
@@ -37,6 +38,8 @@ from ._stats import NOT_EXECUTED, STATS, UNKNOWN
 log = logging.getLogger("pyro_cluster.serve")
 
 MAX_CONNECTIONS = 10_000
+# The size limit for a caller that may use no member of the object. It suffices for the methods of Pyro.Daemon.
+_MAX_STRANGER_BYTES = MAX_HANDSHAKE_BYTES
 _HANDSHAKE_TIMEOUT = 10.0
 _REFUSAL_TIMEOUT = 1.0  # the handshake timeout of a connection beyond max_connections
 _MAX_BACKLOG = 4096  # accepted connections without a thread; further ones wait in the kernel
@@ -313,6 +316,7 @@ class Daemon:
         request = connection.read_header(protocol.MSG_CONNECT)
         try:
             connection.read_body(request, self._max_handshake_bytes)
+            _check_tokens(request)
             serializer = serializer_of(request)
             hello = _values.loads_from_stranger(serializer, request.data)
             connection.credentials = self._validate(hello["handshake"])
@@ -388,16 +392,15 @@ class Daemon:
         connection.idle_since = None
         self._activity.begin()
         try:
-            connection.read_body(request, self._max_request_bytes if connection.credentials is None else None)
-        except errors.MessageTooLargeError as error:
-            self._refuse(connection, request, error)
-        else:
+            objection = self._read_request(connection, request)
             if connection.has_unchecked_token and (guard := self._dispatcher.guard) and guard.requires_secret():
                 # The cluster was closed after the handshake. On this connection a valid user would stay denied.
                 reason = errors.ConnectionClosedError("the cluster now requires a secret: connect again")
                 self._refuse(connection, request, reason)
                 return False
-            if oneway:
+            if objection is not None:
+                self._refuse(connection, request, objection)
+            elif oneway:
                 self._dispatcher.dispatch(connection, request)
             elif self._activity.is_draining and connection not in self._iterators.readers():
                 reason = errors.ConnectionClosedError(str(ShuttingDown()))
@@ -409,6 +412,22 @@ class Daemon:
         finally:
             connection.idle_since = self._activity.end()
         return True
+
+    def _read_request(self, connection: Connection, request: Message) -> Exception | None:
+        """Read the body of a request. If it exceeds the limits of its sender, return the error to refuse it with."""
+        limit = self._max_request_bytes if connection.credentials is None else None
+        denial = None
+        may_be_large = request.size > _MAX_STRANGER_BYTES or request.flags & protocol.FLAGS_COMPRESSED
+        if may_be_large and (denial := self._dispatcher.refusal_for_stranger(connection)):
+            limit = min(limit or _MAX_STRANGER_BYTES, _MAX_STRANGER_BYTES)
+
+        try:
+            connection.read_body(request, limit)
+            if may_be_large:
+                _check_tokens(request)
+        except errors.MessageTooLargeError as error:
+            return denial or error.with_traceback(None)  # The traceback would keep the request in a cycle.
+        return None
 
     def _answer_ping(self, connection: Connection, request: Message) -> None:
         connection.read_body(request, MAX_HANDSHAKE_BYTES)
@@ -446,6 +465,11 @@ class Daemon:
             log.warning("dropped a one-way call from %s: %s", connection.peer, reason)
         else:
             connection.send(refusal(request, reason))
+
+
+def _check_tokens(request: Message) -> None:
+    if request.serializer_id == _values.SERPENT and not is_packed_call(request.data):
+        _serpent_cost.check_request(request.data)
 
 
 def _usable_files() -> int:

@@ -200,7 +200,7 @@ class Dispatcher:
     ) -> tuple[str, bytes | Pieces]:
         flags = request.flags
         serializer = ServerCodec(serializer_of(request), request.annotations, connection.packs, self.is_typed)
-        serializer.proxy_refusal = self._refusal_for_stranger(connection, call)
+        serializer.proxy_refusal = self.refusal_for_stranger(connection)
         oneway, batch = flags & protocol.FLAGS_ONEWAY, flags & protocol.FLAGS_BATCH
         encoder = self.encoder(serializer, connection)
         call._encoder = None if oneway else encoder
@@ -233,11 +233,11 @@ class Dispatcher:
         except Exception as error:  # noqa: BLE001 - the caller gets it
             return self.reply_to_error(request, encoder, call, error)
 
-    def _refusal_for_stranger(self, connection: Connection, call: CallInfo) -> Exception | None:
+    def refusal_for_stranger(self, connection: Connection) -> Exception | None:
         """Return an error if the caller may use no member of the object. It may still call those of Pyro.Daemon."""
         if connection.credentials is not None:
             return None
-        error: Exception | None = self.guard.denial_of_all(call._identity) if self.guard else None
+        error: Exception | None = self.guard.denial_of_all(connection.identity) if self.guard else None
         if error is None and self.is_replicated:
             error = errors.SecurityError(f"only nodes may call this server: call {self.name!r} by its name")
         return error
