@@ -1,6 +1,8 @@
 package main
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -8,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 )
@@ -49,31 +50,52 @@ func guardsOf(cmd *cobra.Command) []guard {
 	return own
 }
 
-// warnOfDisabledGuards names each guard that is off although the user seems to have set it.  That
-// is no error, since a script may use an empty value to turn a guard off.
+// checkGuards refuses a guard whose value is empty, as that of an unset shell variable is.  --tls-ca is
+// the exception: it only concerns outgoing connections, and an empty flag is how to override its variable.
+func checkGuards(machine env.Machine, cmd *cobra.Command) error {
+	for _, g := range guardsOf(cmd) {
+		if cause := emptySetting(machine, cmd, g.flag); cause != "" && g.flag != "tls-ca" {
+			return env.UsageError(errors.New(cause), "give it a value, or remove it if you intend that "+g.ifOff)
+		}
+	}
+	return nil
+}
+
+// warnOfDisabledGuards names each guard that is off although the user seems to have set it.
 func warnOfDisabledGuards(machine env.Machine, cmd *cobra.Command, log *slog.Logger) {
 	for _, g := range guardsOf(cmd) {
-		f := cmd.Flags().Lookup(g.flag)
-		if flagText(f) != "" {
-			continue
-		}
-		if cause := whyEmpty(machine, cmd, f); cause != "" {
+		if cause := cmp.Or(emptySetting(machine, cmd, g.flag), misspeltVariable(machine, cmd, g.flag)); cause != "" {
 			log.Warn(g.ifOff + ", because " + cause)
 		}
 	}
 }
 
-// whyEmpty describes the attempt to set a flag that has no value.  It returns "" if there was none.
-func whyEmpty(machine env.Machine, cmd *cobra.Command, f *pflag.Flag) string {
-	if env.Origin(f) != "default" {
-		return fmt.Sprintf("--%s is empty (%s)", f.Name, env.Origin(f))
+// emptySetting describes the empty flag, key or variable that has left a flag without a value.  It
+// returns "" if there is none.
+func emptySetting(machine env.Machine, cmd *cobra.Command, flag string) string {
+	f := cmd.Flags().Lookup(flag)
+	if flagText(f) != "" {
+		return ""
 	}
-	own := env.Variable(cmd, f.Name)
+	if env.Origin(f) != "default" {
+		return fmt.Sprintf("--%s is empty (%s)", flag, env.Origin(f))
+	}
+	own := env.Variable(cmd, flag)
 	if value, isSet := machine.Variables[own]; isSet && strings.TrimSpace(value) == "" {
 		return own + " is empty"
 	}
+	return ""
+}
+
+// misspeltVariable describes a variable that seems to be meant for a flag without a value.  It returns
+// "" if there is none.
+func misspeltVariable(machine env.Machine, cmd *cobra.Command, flag string) string {
+	if flagText(cmd.Flags().Lookup(flag)) != "" {
+		return ""
+	}
+	own := env.Variable(cmd, flag)
 	for _, name := range slices.Sorted(maps.Keys(machine.Variables)) {
-		if name != own && machine.Variables[name] != "" && isMeantFor(cmd, f.Name, name) {
+		if name != own && machine.Variables[name] != "" && isMeantFor(cmd, flag, name) {
 			return fmt.Sprintf("this command reads %s, and not %s", own, name)
 		}
 	}

@@ -11,13 +11,10 @@ import (
 
 func TestWarningsOfDisabledGuards(t *testing.T) {
 	t.Parallel()
-	config := filepath.Join(t.TempDir(), "node.yaml")
-	writeFile(t, config, "acl-file: ''\n")
 	type row struct{ line, variable, want string }
 	rows := []row{
 		{"server", "", ""},
-		{"server --config " + config, "", "--acl-file is empty"},
-		{"server", "PCLUSTER_SECRET_FILE=", "clients need no secret, because PCLUSTER_SECRET_FILE is empty"},
+		{"server --tls-ca=", "", "servers are called without TLS, because --tls-ca is empty"},
 		{"server --secret-file s", "PCLUSTER_SECRET_FILE=", ""},
 		{"server", "PCLUSTER_SECRETS_FILE=s", "reads PCLUSTER_SECRET_FILE, and not PCLUSTER_SECRETS_FILE"},
 		{"server", "PCLUSTER_SECRET=s", "reads PCLUSTER_SECRET_FILE"},
@@ -32,11 +29,6 @@ func TestWarningsOfDisabledGuards(t *testing.T) {
 		{"ns list --secret-file s", "PCLUSTER_TLS_CA=", "the secret is sent without TLS"},
 		{"ns list", "PCLUSTER_TLS_CA=", ""},
 	}
-	for _, g := range guards {
-		for _, command := range g.commands {
-			rows = append(rows, row{command + " --" + g.flag + "=", "", g.ifOff})
-		}
-	}
 	for _, r := range rows {
 		name, value, _ := strings.Cut(r.variable, "=")
 		e := &env.Env{Machine: env.Machine{Variables: map[string]string{name: value}}}
@@ -50,6 +42,9 @@ func TestWarningsOfDisabledGuards(t *testing.T) {
 		if err := (settingsLoader{e}).load(cmd); err != nil {
 			t.Fatal(err)
 		}
+		if err := checkGuards(e.Machine, cmd); err != nil {
+			t.Errorf("%s %s: %v", r.variable, r.line, err)
+		}
 		var log strings.Builder
 		warnOfDisabledGuards(e.Machine, cmd, slog.New(slog.NewTextHandler(&log, nil)))
 		if got := log.String(); !strings.Contains(got, r.want) || (r.want == "" && got != "") {
@@ -58,14 +53,64 @@ func TestWarningsOfDisabledGuards(t *testing.T) {
 	}
 }
 
-func TestCommandsWarnAtTheStart(t *testing.T) {
+func TestEmptyGuardsAreErrors(t *testing.T) {
+	t.Parallel()
+	operands := map[string]string{"keeper": " dir", "agent host": " site --signers=none"}
+	for _, g := range guards {
+		if g.flag == "tls-ca" {
+			continue
+		}
+		for _, command := range g.commands {
+			line := command + operands[command] + " --" + g.flag + "="
+			if r := cli(t, strings.Fields(line)...); r.code != env.ExitUsage || !strings.Contains(r.lastLine(), "--"+g.flag+" is empty") {
+				t.Errorf("%s: exit %d, %q", line, r.code, r.stderr)
+			}
+		}
+	}
+}
+
+func TestEmptyVariableOfAGuardIsAnError(t *testing.T) {
 	t.Parallel()
 	config := filepath.Join(t.TempDir(), "node.yaml")
-	writeFile(t, config, "data-dir: "+t.TempDir()+"\nexpect: 1\nsecret-file: ''\nlog-format: json\n")
-	if r := cli(t, "config", "check", config); r.code != env.ExitOK || !strings.Contains(r.stderr, `"msg":"clients need no secret`) {
-		t.Errorf("a node: exit %d, %q", r.code, r.stderr)
+	writeFile(t, config, "data-dir: "+t.TempDir()+"\nexpect: 1\n")
+	root := newRoot(&env.Env{Machine: env.Machine{Variables: map[string]string{"PCLUSTER_SECRET_FILE": ""}}})
+	root.SetArgs([]string{"config", "check", config})
+	if err := root.ExecuteContext(t.Context()); err == nil || !strings.Contains(err.Error(), "PCLUSTER_SECRET_FILE is empty") {
+		t.Errorf("got %v, want the variable", err)
 	}
-	if r := cli(t, "gateway", "--gateway-key-file=", "--gateway-timeout=0s"); !strings.Contains(r.stderr, "the gateway needs no key") {
-		t.Errorf("a gateway: %q", r.stderr)
+}
+
+func TestConfigCheckOfEmptyGuards(t *testing.T) {
+	t.Parallel()
+	config := filepath.Join(t.TempDir(), "node.yaml")
+	for key, want := range map[string]struct {
+		code int
+		text string
+	}{
+		"secret-file": {env.ExitUsage, "--secret-file is empty (" + config + ":4)"},
+		"tls-ca":      {env.ExitOK, `"msg":"servers are called without TLS`},
+	} {
+		writeFile(t, config, "data-dir: "+t.TempDir()+"\nexpect: 1\nlog-format: json\n"+key+": ''\n")
+		if r := cli(t, "config", "check", config); r.code != want.code || !strings.Contains(r.stderr, want.text) {
+			t.Errorf("%s: got exit %d and %q, want %+v", key, r.code, r.stderr, want)
+		}
+	}
+}
+
+func TestFilesOfCredentialsHaveALimit(t *testing.T) {
+	t.Parallel()
+	large := filepath.Join(t.TempDir(), "large")
+	writeFile(t, large, strings.Repeat("a", 8<<20+1))
+	for _, args := range [][]string{
+		{"ns", "list", "--secret-file", large},
+		{"ns", "list", "--tls-ca", large},
+		{"ns", "list", "--tls-ca", "system", "--tls-cert", large, "--tls-key", large},
+		{"gateway", "--gateway-key-file", large},
+		{"agent", "host", "site", "--signers", large},
+		oneNode(t.TempDir(), "--secret-file", large),
+	} {
+		if r := cli(t, args...); r.code != env.ExitUsage || !strings.Contains(r.stderr, large+" has more than 8 MiB") {
+			t.Errorf("%v: exit %d, %.200q", args, r.code, r.stderr)
+		}
 	}
 }

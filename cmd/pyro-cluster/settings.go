@@ -53,6 +53,9 @@ func (st settingsLoader) install(cmd *cobra.Command) {
 			if st.shows() {
 				return st.printConfig(cmd)
 			}
+			if err := checkGuards(st.env.Machine, cmd); err != nil {
+				return err
+			}
 			st.env.Security.Log = warnings(cmd)
 			if !env.IsServer(cmd) { // a node warns in its own log, which may be JSON
 				warnOfDisabledGuards(st.env.Machine, cmd, warnings(cmd))

@@ -155,20 +155,20 @@ func parseNetwork(text string) (netip.Prefix, error) {
 // a secret before its first colon becomes the client's principal: "billing:9fK2…" identifies
 // billing.
 //
-// A secret such as "ops:", which has only a name, gets a warning in [slog.Default].
+// A secret such as "ops:", which has only a name, is an error.
 func Secret(secrets ...string) (Check, error) {
 	if slices.ContainsFunc(secrets, isNameOnly) {
-		slog.Warn(nameOnlyWarning)
+		return nil, fmt.Errorf("auth: %w", errNameOnly)
 	}
 	return oneOfSecrets(secrets)
 }
 
-const nameOnlyWarning = "a secret has nothing after its name, and admits whoever knows the name"
+var errNameOnly = errors.New("a secret has nothing after its name: write NAME:SECRET")
 
 // isNameOnly reports whether a secret is what "ops:$SECRET" becomes if the variable is unset.
 func isNameOnly(secret string) bool {
 	_, key, isNamed := strings.Cut(secret, ":")
-	return isNamed && strings.TrimSpace(key) == ""
+	return isNamed && textfile.Trim(key) == ""
 }
 
 func oneOfSecrets(secrets []string) (Check, error) {

@@ -204,7 +204,7 @@ func (p *Passwords) readLocked() error {
 	if err != nil {
 		return fmt.Errorf("auth: users: %w", err)
 	}
-	content, err := os.ReadFile(p.opts.File)
+	content, err := textfile.ReadCredentials(p.opts.File)
 	if err != nil {
 		return fmt.Errorf("auth: users: %w", err)
 	}

@@ -2,12 +2,12 @@ package auth
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/hmac"
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -24,19 +24,22 @@ import (
 // It reads the file again for each client, so that a change takes effect at once.  While the file
 // is unreadable, invalid or blank, as it is for a moment when it is rewritten, the previous secrets
 // stay valid.  Once it has only comments, nobody is admitted.
+//
+// A line such as "ops:", which has a name and no secret, is an error at first, and is skipped later.
+// The file may have 8 MiB.
 func SecretFile(file string) (Check, error) { return SecretFileWithLogger(file, nil) }
 
 // SecretFileWithLogger is like [SecretFile], but logs errors in a changed file, once per error.  A
-// nil logger discards them.  It also warns of a line such as "ops:", which has a name and no secret.
-// With a nil logger, that warning goes to [slog.Default].
+// nil logger discards them.
 func SecretFileWithLogger(file string, log *slog.Logger) (Check, error) {
-	f := &secretFile{path: file, log: log, warnings: log}
-	if log == nil {
-		f.log, f.warnings = slog.New(slog.DiscardHandler), slog.Default()
-	}
+	f := &secretFile{path: file, log: slog.New(slog.DiscardHandler)}
 	if err := f.readLocked(); err != nil {
 		return nil, err
 	}
+	if lines := f.last.nameOnlyLines; len(lines) > 0 {
+		return nil, fmt.Errorf("auth: secrets: %s: line %d: %w", file, lines[0], errNameOnly)
+	}
+	f.log = cmp.Or(log, f.log)
 	tokens := &Tokens{skew: defaultSkew, used: map[string]struct{}{}, since: time.Now()}
 	return func(ctx context.Context, handshake any) error {
 		now := f.current()
@@ -52,9 +55,8 @@ func SecretFileWithLogger(file string, log *slog.Logger) (Check, error) {
 
 // secretFile follows the changes of a file.
 type secretFile struct {
-	path     string
-	log      *slog.Logger
-	warnings *slog.Logger
+	path string
+	log  *slog.Logger
 
 	// mu protects what follows.  It is held while the file is read, so that an older version never
 	// replaces a newer one.
@@ -86,7 +88,7 @@ func (f *secretFile) current() *secrets {
 }
 
 func (f *secretFile) readLocked() error {
-	content, err := os.ReadFile(f.path)
+	content, err := textfile.ReadCredentials(f.path)
 	if err != nil {
 		return fmt.Errorf("auth: secrets: %w", err)
 	}
@@ -97,8 +99,8 @@ func (f *secretFile) readLocked() error {
 	if err != nil {
 		return fmt.Errorf("auth: secrets: %s: %w", f.path, err)
 	}
-	for _, line := range next.nameOnlyLines {
-		f.warnings.Warn(nameOnlyWarning, "at", fmt.Sprintf("%s: line %d", f.path, line))
+	if len(next.nameOnlyLines) > 0 {
+		f.log.Warn("skipping the lines of the secret file that have nothing after their name", "file", f.path, "lines", next.nameOnlyLines)
 	}
 	f.last = next
 	return nil
@@ -110,7 +112,7 @@ type secrets struct {
 	check   Check
 	keys    map[string][][]byte // signing keys by name; a name has several during a rotation
 
-	nameOnlyLines []int // the numbers of lines such as "ops:"
+	nameOnlyLines []int // the numbers of lines such as "ops:", which are skipped
 }
 
 // keyFor finds the key that signed a token.  It returns a map from the token's name to that key, or
@@ -148,6 +150,10 @@ func parseSecrets(content []byte) (*secrets, error) {
 		if foreignComment.MatchString(line.Text) {
 			return nil, fmt.Errorf("line %d: looks like a comment, but would be a secret: begin comments with #", line.Number)
 		}
+		if isNameOnly(line.Text) {
+			s.nameOnlyLines = append(s.nameOnlyLines, line.Number)
+			continue
+		}
 		// A client that reads its own file may send that file's byte order mark along.
 		accepted = append(accepted, line.Text, "\ufeff"+line.Text)
 		name, spacedKey, named := strings.Cut(line.Text, ":")
@@ -161,15 +167,16 @@ func parseSecrets(content []byte) (*secrets, error) {
 		if name == tokenVersion {
 			return nil, fmt.Errorf("line %d: %s cannot be a name, since tokens begin with it", line.Number, tokenVersion)
 		}
-		if isNameOnly(line.Text) {
-			s.nameOnlyLines = append(s.nameOnlyLines, line.Number)
-		}
 		accepted = append(accepted, name+":"+key)
 		for _, key := range slices.Compact([]string{key, spacedKey}) {
 			if len(key) >= minKeyBytes {
 				s.keys[name] = append(s.keys[name], []byte(key))
 			}
 		}
+	}
+	if len(accepted) == 0 {
+		s.check = func(context.Context, any) error { return denied("no line has a secret") }
+		return s, nil
 	}
 	s.check, err = oneOfSecrets(accepted)
 	return s, err

@@ -130,19 +130,50 @@ func TestEmptiedSecretFileIsLoggedOnce(t *testing.T) {
 	}
 }
 
-func TestNameWithoutSecretIsLoggedOnceAndAdmitted(t *testing.T) {
+func TestNameWithoutSecretIsRefusedAtFirst(t *testing.T) {
+	t.Parallel()
+	for _, text := range []string{"ann:hidden\nops:\n", "# users\nops : \n", "ann:hidden\n:"} {
+		if _, err := SecretFile(saveAs(t, "", text)); err == nil || !strings.Contains(err.Error(), "line 2: a secret has nothing after its name") {
+			t.Errorf("%q: got %v, want an error with the line", text, err)
+		}
+	}
+	if _, err := Secret("ann:hidden", "ops:"); err == nil {
+		t.Error("Secret takes a name without a secret")
+	}
+}
+
+func TestNameWithoutSecretIsSkippedLater(t *testing.T) {
 	t.Parallel()
 	var log strings.Builder
-	file := saveAs(t, "", "ann:hidden\nops:\n")
+	file := saveAs(t, "", "ops:old\n")
 	check := mustCheck(t)(SecretFileWithLogger(file, slog.New(slog.NewTextHandler(&log, nil))))
-	for _, line := range []string{"line 2", "line 3"} {
-		for range 2 {
-			wantReason(t, line, check(t.Context(), "ops:"), "")
+	saveAs(t, file, "ann:hidden\nops:\n")
+	wantReason(t, "another line", check(t.Context(), "ann:hidden"), "")
+	for _, given := range []string{"ops:", "\ufeffops:", "ops:old"} {
+		wantReason(t, given, check(t.Context(), given), "wrong secret")
+	}
+	if got := log.String(); strings.Count(got, "WARN") != 1 || !strings.Contains(got, "lines=[2]") || strings.Contains(got, "hidden") {
+		t.Errorf("logged %q, want one warning with the line", got)
+	}
+	saveAs(t, file, "ann:\n")
+	for _, given := range []string{"ann:", "ann:hidden"} {
+		wantReason(t, given, check(t.Context(), given), "no line has a secret")
+	}
+}
+
+func TestFilesOfUsersHaveALimit(t *testing.T) {
+	t.Parallel()
+	const limit, first = 8 << 20, "ann:a\n"
+	largest := first + strings.Repeat("#", limit-len(first))
+	file := saveAs(t, "", largest)
+	check := mustCheck(t)(SecretFile(file))
+	saveAs(t, file, "joe"+largest)
+	wantReason(t, "the previous secret", check(t.Context(), "ann:a"), "")
+	_, ofSecrets := SecretFile(file)
+	_, ofPasswords := NewPasswords(PasswordOptions{File: file})
+	for _, err := range []error{ofSecrets, ofPasswords} {
+		if err == nil || !strings.Contains(err.Error(), "more than 8 MiB") {
+			t.Errorf("got %v, want the limit", err)
 		}
-		if got := log.String(); strings.Count(got, "WARN") != 1 || !strings.Contains(got, line) || strings.Contains(got, "hidden") {
-			t.Errorf("logged %q, want one warning with %s", got, line)
-		}
-		log.Reset()
-		saveAs(t, file, "# users\nann:hidden:\nops : \n")
 	}
 }

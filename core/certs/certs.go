@@ -221,8 +221,8 @@ func caFiles(path string) ([]string, error) {
 }
 
 // readCAs reads the CA certificates in a file or directory, and fails if there are none.
-// Like [x509.CertPool], it skips other content.  Damaged certificates, and damaged files in a
-// directory, are logged.
+// Like [x509.CertPool], it skips other content.  Damaged certificates, and damaged or oversized files
+// in a directory, are logged.
 func readCAs(path string, log *slog.Logger) ([]*x509.Certificate, error) {
 	files, err := caFiles(path)
 	if err != nil {
@@ -230,13 +230,13 @@ func readCAs(path string, log *slog.Logger) ([]*x509.Certificate, error) {
 	}
 	var all []*x509.Certificate
 	for _, name := range files {
-		text, err := os.ReadFile(name)
-		if err != nil {
+		text, err := textfile.ReadPEM(name)
+		if _, isUnreadable := errors.AsType[*fs.PathError](err); isUnreadable {
 			return nil, fmt.Errorf("core: TLS: CA certificates: %w", err)
 		}
-		if text, err = textfile.NormalizePEM(text); err != nil {
+		if err != nil {
 			if name == path {
-				return nil, fmt.Errorf("core: TLS: %s: %w", name, err)
+				return nil, fmt.Errorf("core: TLS: %w", err)
 			}
 			log.Warn("skipping a damaged file among the CA certificates", "file", name, "error", err)
 			continue

@@ -16,6 +16,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/agents"
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/textfile"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/authn"
 	"github.com/pyro-cluster/pyro-cluster/naming"
@@ -98,7 +99,7 @@ func readModule(path string, s *signing) ([]byte, error) {
 		}
 		return module, nil
 	}
-	text, err := os.ReadFile(s.key)
+	text, err := textfile.ReadCredentials(s.key)
 	if err != nil {
 		return nil, err
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/textfile"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/authn"
 	"github.com/pyro-cluster/pyro-cluster/naming"
@@ -42,7 +43,7 @@ limit is terminated, and "agent where" shows which limit it exceeded.`,
   pyro-cluster agent host site.b --signers signers.txt --host 10.0.0.7 --port 7080 --may 'call:stock.*'`,
 		Args: env.Exactly("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			text, err := os.ReadFile(signers)
+			text, err := textfile.ReadCredentials(signers)
 			if err != nil {
 				return env.UsageError(fmt.Errorf("--signers: %w", err), `name a file with the lines of those who may send agents, which "agent keygen" makes`)
 			}

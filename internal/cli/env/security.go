@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"sync"
 
 	"github.com/spf13/pflag"
@@ -169,7 +168,7 @@ func firstLine(flag, file string) (string, error) {
 // SecretLines returns the lines of a secret file.  It fails if there are none.
 func SecretLines(flag, file string) ([]textfile.Line, error) {
 	const hint = "name a file with the secret in its first line"
-	content, err := os.ReadFile(file)
+	content, err := textfile.ReadCredentials(file)
 	if err != nil {
 		return nil, UsageError(fmt.Errorf("%s: %w", flag, err), hint)
 	}

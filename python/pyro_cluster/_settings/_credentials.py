@@ -20,6 +20,8 @@ T = TypeVar("T")
 SYSTEM_CA = "system"
 """The value of ``tls-ca`` that stands for the CAs of the operating system."""
 
+_MAX_FILE_BYTES = 8 << 20  # as textfile.MaxCredentialsBytes in Go
+
 # White space, and the invisible characters that come along with copied text.
 _PADDING = re.compile(r"^[\s\u200b\u2060\ufeff]+|[\s\u200b\u2060\ufeff]+$")
 _PEM_BLOCK = re.compile(r"^-----BEGIN ([A-Z0-9 ]+)-----\n((?:(?!-----).*\n)*)-----END \1-----$", re.MULTILINE)
@@ -31,9 +33,20 @@ def trim(text: str) -> str:
     return _PADDING.sub("", text)
 
 
+def _read_bytes(path: Path) -> bytes:
+    if not path.is_file():  # a pipe or a device does not tell its size
+        with path.open("rb") as stream:
+            data = stream.read(_MAX_FILE_BYTES + 1)
+        if len(data) <= _MAX_FILE_BYTES:
+            return data
+    elif path.stat().st_size <= _MAX_FILE_BYTES:
+        return path.read_bytes()
+    raise ValueError(f"{path} has more than {_MAX_FILE_BYTES >> 20} MiB, the limit for secrets, keys and certificates")
+
+
 def _read_lines(path: Path) -> list[str]:
     """Return the trimmed lines of a UTF-8 or UTF-16 file. Invalid bytes become U+FFFD."""
-    data = path.read_bytes()
+    data = _read_bytes(path)
     # Given three bytes, detect_encoding looks only for a byte order mark. Given two or four, it would also guess
     # UTF-16 from NULs, and read the damaged secret b"a\0bc" as other characters.
     encoding = json.detect_encoding(data[:3].ljust(3))
@@ -64,7 +77,7 @@ def _read_pem(path: Path) -> list[str]:
 def _strict_pem(path: Path) -> Iterator[Path]:
     """Return the file, or a private copy in strict form: the ssl module takes keys from files only."""
     data = "".join(_read_pem(path)).encode()
-    if data.rstrip() == path.read_bytes().replace(b"\r\n", b"\n").rstrip():
+    if data.rstrip() == _read_bytes(path).replace(b"\r\n", b"\n").rstrip():
         yield path
     elif hasattr(os, "memfd_create") and os.path.isdir("/proc/self/fd"):  # keeps the key off the disk
         with open(os.memfd_create("pem"), "wb", buffering=0) as file:

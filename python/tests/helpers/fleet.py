@@ -199,7 +199,9 @@ class Fleet:
         agents = f"pyro-cluster agent host site --signers signer.pub --host {self.host} --port {AGENT_HOST}"
         if self.mutual and Change.DIRECT_TLS in self.done:
             agents += " --tls-client-ca pki/ca.pem"
-        keeper = server | {"PCLUSTER_SECRET_FILE": "secrets" if Change.NODE_SECRETS in self.done else ""}
+        keeper = server | {"PCLUSTER_SECRET_FILE": "secrets"}
+        if Change.NODE_SECRETS not in self.done:
+            del keeper["PCLUSTER_SECRET_FILE"]
         return commands | {
             "worker": Command("python worker", routed),
             "stock-client": Command("python stock-client", stock),

@@ -402,3 +402,13 @@ def test_turning_tls_on_fails_no_call(monkeypatch):
         assert {each.open() for each in [old_client, new_client] * 20} == {"gold"}
         old_server.close()
         assert {new_client.open() for _ in range(20)} == {"gold"}
+
+
+@pytest.mark.parametrize("variable", ["PCLUSTER_SECRET_FILE", "PCLUSTER_TLS_CA"])
+def test_file_of_credentials_has_a_limit(monkeypatch, tmp_path, variable):
+    file = tmp_path / "large"
+    file.write_text("joe:secret\n")
+    os.truncate(file, (8 << 20) + 1)
+    monkeypatch.setenv(variable, str(file))
+    with pytest.raises(ValueError, match="large has more than 8 MiB"):
+        pc.connect("localhost:1")

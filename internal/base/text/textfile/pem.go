@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"crypto/tls"
 	"fmt"
-	"os"
 	"regexp"
 )
 
@@ -38,7 +37,7 @@ func NormalizePEM(b []byte) ([]byte, error) {
 
 // ReadPEM is [NormalizePEM] for a file.  Errors name the file.
 func ReadPEM(path string) ([]byte, error) {
-	b, err := os.ReadFile(path)
+	b, err := ReadCredentials(path)
 	if err != nil {
 		return nil, err
 	}
