@@ -489,6 +489,9 @@ func (n *Node) applied(v *fsm.View) {
 // ID returns the node's id, which was generated with its data directory.
 func (n *Node) ID() string { return n.self.ID }
 
+// IsRestored reports whether [Restore] has made this node's data directory.
+func (n *Node) IsRestored() bool { return n.disk.Dir.Identity().Restored }
+
 // Address returns the address at which other nodes reach this one.
 func (n *Node) Address() string { return n.self.Address }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/acl"
@@ -16,6 +17,9 @@ import (
 
 // aclCommitTimeout bounds one attempt to commit the configured ACL.
 const aclCommitTimeout = 5 * time.Second
+
+// aclActorPrefix begins the actor of an ACL that a node has committed.
+const aclActorPrefix = "node "
 
 var errACLPending = errors.New("the configured ACL is not committed yet")
 
@@ -37,13 +41,38 @@ func (c *Config) checkACL() error {
 	return nil
 }
 
-// installACL retries until the configured ACL is the cluster's.  Until then the node is unready and
+// openACLRecord reads the record, and begins one if its first text is already known.  That cannot wait
+// until the node is ready, because a start that is interrupted would leave a directory that is not new.
+func (n *Node) openACLRecord(isNew, isRestored bool) {
+	n.aclRecord = readACLRecord(n.cfg.DataDir, n.log)
+	_, exists := n.aclRecord.get()
+	switch {
+	case exists:
+	case isNew: // the ACL of a cluster that it joins may be newer than its own
+		n.aclRecord.set(n.cfg.ACL)
+	case isRestored, n.cfg.ACL == "": // any configured ACL is a change; that of a backup is older
+		n.aclRecord.set("")
+	}
+}
+
+// isACLChanged reports whether the configured ACL is a newer decision than the one in force.
+func (n *Node) isACLChanged(inForce *fsm.Document) bool {
+	if last, exists := n.aclRecord.get(); exists {
+		return last == "" || !sameRules(last, n.cfg.ACL)
+	}
+	// Stored data: up to release 0.10 a node kept no record, and committed its ACL at each start.  So other
+	// rules from a node mean that the file was edited, whereas those of a client may be a revocation.
+	return strings.HasPrefix(inForce.Actor, aclActorPrefix)
+}
+
+// installACL retries until commitACL succeeds.  Until then the node is unready and
 // refuses clients, so a new cluster is never open under the default rules.
 func (n *Node) installACL(ctx context.Context) {
 	retry := backoff.New(startPoll, readyPoll)
 	for n.aclPending.Load() {
 		err := n.commitACL(ctx)
 		if err == nil {
+			n.aclRecord.set(n.cfg.ACL)
 			n.aclPending.Store(false)
 			return
 		}
@@ -54,7 +83,7 @@ func (n *Node) installACL(ctx context.Context) {
 	}
 }
 
-// commitACL returns nil once this node has applied the configured ACL.
+// commitACL returns nil once this node has applied the configured ACL, or has found a newer one in force.
 func (n *Node) commitACL(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, aclCommitTimeout)
 	defer cancel()
@@ -67,7 +96,13 @@ func (n *Node) commitACL(ctx context.Context) error {
 	if hadACL && before.Text == n.cfg.ACL {
 		return nil
 	}
-	r, err := raft.Apply(ctx, fsm.Command{Kind: fsm.KindPutDocument, Name: nameserver.RulesDocument, Settings: n.cfg.ACL, Actor: "node " + n.Addr()})
+	if hadACL && !n.isACLChanged(before) {
+		if !sameRules(before.Text, n.cfg.ACL) {
+			n.log.Warn("the cluster's ACL stays in force, and differs from the configured one, which has not changed", "set-by", before.Actor)
+		}
+		return nil
+	}
+	r, err := raft.Apply(ctx, fsm.Command{Kind: fsm.KindPutDocument, Name: nameserver.RulesDocument, Settings: n.cfg.ACL, Actor: aclActorPrefix + n.Addr()})
 	if err != nil {
 		return err
 	}
@@ -83,8 +118,8 @@ func (n *Node) commitACL(ctx context.Context) error {
 	return err
 }
 
-// aclDiffers reports whether the next start would replace the ACL in force by other rules.  The error is
-// the one with which that start would fail.
+// aclDiffers reports whether the configured ACL of the next start has other rules than those in force.
+// The error is the one with which that start would fail.
 func (n *Node) aclDiffers() (differs bool, err error) {
 	if n.cfg.ACL == "" || n.aclPending.Load() {
 		return false, nil
@@ -98,6 +133,9 @@ func (n *Node) aclDiffers() (differs bool, err error) {
 	}
 	inForce, _ := n.rules()
 	if sameRules(inForce, next.ACL) {
+		// Another node or a client has applied an edited file.  If this node's next start took it for a
+		// change, it would undo any revocation that comes in between.
+		n.aclRecord.set(next.ACL)
 		return false, nil
 	}
 	return true, next.checkACL()

@@ -53,13 +53,14 @@ type Node struct {
 	events     *broker.Broker
 	conductor  *conductor.Service
 	aclKnown   authz.Known
-	aclPending atomic.Bool // Config.ACL is not in force yet
+	aclPending atomic.Bool // the node has yet to commit Config.ACL, or to find that it need not
 	guard      *acl.Guard
 	saver      *backups.Saver // nil without scheduled backups
 
 	// These are set by Run, before the goroutines that use them start.
 	audit        *audit.Log      // nil without an audit log
 	auditChanges *audit.Follower // nil without an audit log
+	aclRecord    *aclRecord
 	names        *nameserver.Server
 	router       *failover.Router
 

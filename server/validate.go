@@ -242,9 +242,8 @@ func (c *Config) checkBootstrap() error {
 	if c.Expect < 0 {
 		return badValue(fieldExpect, c.Expect, "give the number of nodes of the new cluster")
 	}
-	entries, err := os.ReadDir(c.DataDir)
-	if (err != nil && !errors.Is(err, fs.ErrNotExist)) || len(entries) > 0 {
-		return nil // existing data knows its cluster, and Run reports an unreadable directory
+	if c.hasData() {
+		return nil // existing data knows its cluster
 	}
 	switch {
 	case c.Expect == 0 && len(c.Join) == 0:
@@ -254,6 +253,12 @@ func (c *Config) checkBootstrap() error {
 		return invalid(fieldJoin, textf("%s %d without %s", fieldExpect, c.Expect, fieldJoin), textf("name the nodes that form the cluster with %s", fieldJoin))
 	}
 	return nil
+}
+
+// hasData reports whether DataDir has any files.  An unreadable directory counts too, and Run reports it.
+func (c *Config) hasData() bool {
+	entries, err := os.ReadDir(c.DataDir)
+	return (err != nil && !errors.Is(err, fs.ErrNotExist)) || len(entries) > 0
 }
 
 // isDialable reports whether others can connect to an address, which is a host or host:port.

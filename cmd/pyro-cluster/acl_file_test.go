@@ -25,10 +25,6 @@ func TestACLFile(t *testing.T) {
 		if r := register(tt.allowed); r.code != env.ExitOK {
 			t.Errorf("register %s: got %+v", tt.allowed, r)
 		}
-		r := cli(t, "acl", "set", file, "--ns", join(uri.Host, uri.Port))
-		if r.code != env.ExitOK || !strings.Contains(r.stderr, "--acl-file") {
-			t.Errorf("acl set: got %+v, want a reminder that the next start undoes it", r)
-		}
 		node.stop()
 	}
 	for _, text := range []string{"", "\n", "# later\n", "rules:\n- {who: joe, may: lokup}\n"} {

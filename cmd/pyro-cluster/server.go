@@ -130,7 +130,7 @@ func (f *serverFlags) add(cmd *cobra.Command) {
 	flags.BoolVar(&f.node.HoldFormat, "hold-format", false, "keep the old log format after an upgrade, so that you can roll back to the previous release; a format below 9 still rises to 9")
 	flags.DurationVar(&f.node.QuorumWait, "quorum-wait", 0, "at shutdown, wait up to this long for the other nodes to have a quorum without this node")
 	flags.DurationVar(&f.node.PrimaryTimeout, "primary-timeout", conductor.DefaultPrimaryTimeout, "replace the primary of a replicated Python object after it has been unresponsive for this long, for example because a call holds the GIL.  The leader's value applies")
-	flags.StringVar(&f.aclFile, "acl-file", "", "`file` with ACL rules, which replace the cluster's ACL each time the node starts; use the same rules on all nodes")
+	flags.StringVar(&f.aclFile, "acl-file", "", "`file` with ACL rules, which the node commits at its start if the cluster has no ACL, or if they have changed since this node last committed them; use the same rules on all nodes")
 	flags.StringVar(&f.node.AuditLog, "audit-log", "", "`file` for the audit log, which records who changed what and who was refused, as hash-chained JSON lines (see pyro-cluster audit)")
 	flags.StringVar(&f.backup.Dir, "backup-dir", "", "`directory` for scheduled backups; several nodes may share it")
 	flags.DurationVar(&f.backup.Interval, "backup-every", server.DefaultBackupInterval, "`interval` between backups")

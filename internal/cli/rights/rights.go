@@ -61,7 +61,6 @@ func newSet(e *env.Env) *cobra.Command {
 				}
 				return e.Print(cmd.OutOrStdout(), map[string]bool{"ok": true}, func(w io.Writer) {
 					fmt.Fprintln(w, "the rules hold")
-					fmt.Fprintln(cmd.ErrOrStderr(), "note: if the nodes have --acl-file, change that file too, or their next start undoes this")
 				})
 			})
 		},

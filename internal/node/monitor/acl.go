@@ -5,7 +5,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// noteACLFile notes that this node's next start would not keep the ACL in force, which could undo a
+// noteACLFile notes that this node's file lacks the ACL in force, so that an edit of the file could undo a
 // revocation.  Each node reports for itself, because only it can read its file.
 func (c *checker) noteACLFile() {
 	if c.ACLDiffers == nil {
@@ -23,7 +23,7 @@ func (c *checker) noteACLFile() {
 	case differs:
 		c.report(naming.Condition{
 			Kind: diagnosis.ACLFileDiffers, Warning: true,
-			What: c.Name + " has an --acl-file that differs from the ACL in force, and its next start will replace that ACL",
+			What: c.Name + " has an --acl-file that differs from the ACL in force, and its next start will replace that ACL if the file has changed by then",
 			Do:   `To keep the ACL, copy the rules from "pyro-cluster acl list" into the file.  To apply the file now, run "pyro-cluster acl set FILE"`,
 		})
 	}

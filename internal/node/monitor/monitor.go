@@ -69,7 +69,7 @@ type Options struct {
 	Backup      func() int64
 	BackupEvery time.Duration
 	HoldsFormat bool // see cluster.Options.HoldFormat
-	// ACLDiffers reports whether the node's next start would replace the ACL with other rules.  It
+	// ACLDiffers reports whether the node's configured ACL differs from the one in force.  It
 	// returns an error if that start would reject the rules.  It may be nil.
 	ACLDiffers func() (bool, error)
 }

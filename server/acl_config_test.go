@@ -1,0 +1,124 @@
+package server
+
+import (
+	"os"
+	"path/filepath"
+	"sync/atomic"
+	"testing"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/backups"
+	"github.com/pyro-cluster/pyro-cluster/core"
+)
+
+const (
+	withJoe    = "rules: [{who: local, may: all}, {who: joe, may: lookup}]"
+	withoutJoe = "rules: [{who: local, may: all}]"
+	withAnn    = "rules: [{who: local, may: all}, {who: ann, may: lookup}]"
+)
+
+func setACL(t *testing.T, n *Node, text string) {
+	t.Helper()
+	check(t, clientOf(t, n, core.ProxyOptions{}).SetRules(t.Context(), text, 0))
+}
+
+func wantACL(t *testing.T, n *Node, want string) {
+	t.Helper()
+	got, err := clientOf(t, n, core.ProxyOptions{}).Rules(t.Context())
+	if err != nil || got.Text != want {
+		t.Errorf("got the ACL %q (%v), want %q", got.Text, err, want)
+	}
+}
+
+func TestRestartCommitsOnlyAChangedACL(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		name        string
+		first, next string  // the configured ACLs of two starts
+		set         *string // what a client sets in between
+		hasNoRecord bool    // the first start was one of release 0.10
+		want        string
+	}{
+		{name: "revocation", first: withJoe, set: new(withoutJoe), next: withJoe, want: withoutJoe},
+		{name: "another comment", first: withJoe, set: new(withoutJoe), next: "# generated today\n" + withJoe, want: withoutJoe},
+		{name: "edit", first: withJoe, set: new(withoutJoe), next: withAnn, want: withAnn},
+		{name: "removed ACL", first: withJoe, set: new(""), next: withJoe, want: withJoe},
+		{name: "first file", set: new(withoutJoe), next: withAnn, want: withAnn},
+		{name: "upgrade after a revocation", first: withJoe, set: new(withoutJoe), hasNoRecord: true, next: withJoe, want: withoutJoe},
+		{name: "upgrade with an edit", first: withJoe, hasNoRecord: true, next: withAnn, want: withAnn},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Parallel()
+			cfg := single(t)
+			cfg.ACL = tt.first
+			n := startNode(t, cfg)
+			if tt.set != nil {
+				setACL(t, n, *tt.set)
+			}
+			n.Close()
+			if tt.hasNoRecord {
+				check(t, os.Remove(filepath.Join(cfg.DataDir, aclRecordFile)))
+			}
+			cfg.ACL = tt.next
+			n = startNode(t, cfg)
+			wantACL(t, n, tt.want)
+
+			setACL(t, n, withoutJoe)
+			n.Close()
+			wantACL(t, startNode(t, cfg), withoutJoe)
+		})
+	}
+}
+
+func TestJoiningNodeKeepsTheACL(t *testing.T) {
+	t.Parallel()
+	cfg := single(t)
+	cfg.ACL = withoutJoe
+	first := startNode(t, cfg)
+	cfg.DataDir, cfg.Expect, cfg.Join, cfg.ACL = t.TempDir(), 0, []string{first.RaftAddr()}, withJoe
+	wantACL(t, startNode(t, cfg), withoutJoe)
+}
+
+// An edit that is already in force is no news at the next start.
+func TestAppliedEditDoesNotUndoALaterRevocation(t *testing.T) {
+	t.Parallel()
+	var isEdited atomic.Bool
+	cfg := single(t)
+	cfg.ACL = withAnn
+	cfg.NextACL = func() (string, error) {
+		if isEdited.Load() {
+			return withJoe, nil
+		}
+		return withAnn, nil
+	}
+	n := startNode(t, cfg)
+	isEdited.Store(true)
+	setACL(t, n, withJoe)
+	if differs, err := n.aclDiffers(); differs || err != nil { // as the monitor asks all the time
+		t.Fatalf("got %v, %v; want no difference", differs, err)
+	}
+	setACL(t, n, withoutJoe)
+	n.Close()
+	cfg.ACL = withJoe
+	wantACL(t, startNode(t, cfg), withoutJoe)
+}
+
+// That is the way into a backup whose ACL admits nobody who is at hand.
+func TestRestoredNodeCommitsItsACL(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, single(t))
+	setACL(t, n, withJoe)
+	backup, err := backupOf(t.Context(), n.raft.Load(), true)
+	check(t, err)
+	defer backup.Release()
+	file, err := os.Create(filepath.Join(t.TempDir(), "backup"))
+	check(t, err)
+	_, err = backup.WriteTo(file)
+	check(t, err)
+	check(t, file.Close())
+
+	cfg := single(t)
+	cfg.ACL = withAnn
+	_, _, err = backups.Restore(file.Name(), cfg.DataDir)
+	check(t, err)
+	wantACL(t, startNode(t, cfg), withAnn)
+}
