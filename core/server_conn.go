@@ -52,6 +52,7 @@ type serverConn struct {
 	forwards         *Visitor                                  // the client, as forwarder sees it
 	undecided        *Visitor                                  // set while openForwarderLate may still open a forwarder
 	namedObject      atomic.Pointer[string]                    // the object named in CONNECT, for other goroutines; nil before that
+	isAdmitted       atomic.Bool                               // the handshake has succeeded, for other goroutines
 	dismissed        atomic.Bool                               // set by Daemon.DismissClients to drain this connection alone
 	isVisitor        atomic.Bool                               // it has asked for an object that the daemon does not have
 	checksHealth     atomic.Bool                               // the client is a monitor, see Proxy.CheckHealth
@@ -85,6 +86,7 @@ func (c *serverConn) serve(ctx context.Context) {
 		return
 	}
 	c.accepted = true
+	c.isAdmitted.Store(true)
 	c.In.Turn, c.Memory = c.quota.Turn, c
 	c.daemon.observeConn(ConnOpened)
 	defer c.daemon.observeConn(ConnClosed)

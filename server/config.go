@@ -106,6 +106,8 @@ type Config struct {
 	// the clients of a running cluster.
 	TLSOptional bool
 	// Secret checks the secret or token of each client, see [auth.SecretFile].  Nil requires none.
+	// The node repeats the check for open connections every few seconds, see [auth.Recheck], and ends
+	// those that fail it twice in a row.
 	Secret auth.Check
 	// NodeTLS returns the configuration for mutual TLS between nodes, for each handshake.  It needs a
 	// certificate with NodeURI, and RootCAs and ClientCAs.  Nil means plain TCP.
@@ -128,8 +130,10 @@ type Config struct {
 	// Certificates returns the certificates in use, so that metrics and the web UI can warn before
 	// they expire.  Nil reports none.
 	Certificates func() Certificates
-	// ACL is the text of rules, see [acl.Parse], that replace the cluster's each time the node starts,
-	// before it serves clients.  Give all nodes the same.  Empty leaves the cluster's rules alone.
+	// ACL is the text of rules, see [acl.Parse], that the node commits before it serves clients, if the
+	// cluster has no ACL, or if they have changed since the node last committed them.  So a restart does
+	// not undo a later change of the cluster's ACL, and a node that joins keeps the ACL that it finds.
+	// Give all nodes the same.  Empty leaves the cluster's rules alone.
 	ACL string
 	// NextACL returns the ACL of the node's next start, as by reading a file again.  The status has a note
 	// while that differs from the rules in force.  Nil means that ACL stays the same.  It requires ACL.

@@ -80,6 +80,7 @@ func (n *Node) startBackground(ctx context.Context, group *services) {
 	raft := n.raft.Load()
 	gated := raft.Gated()
 	group.Go(func() { n.installACL(ctx) })
+	group.Go(func() { n.policy.ExpelRevoked(ctx, n.daemon) })
 	group.Go(func() { n.shareStats(ctx) })
 	group.Go(func() { n.pollReady(ctx) })
 	group.Go(func() { n.ui.Run(ctx, admin{gated}) })

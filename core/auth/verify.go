@@ -23,7 +23,9 @@ func tokenScopeOf(ctx context.Context) tokenScope {
 // Secrets and passwords are checked as before.
 func ForAudience(audience string, check Check) Check {
 	return func(ctx context.Context, handshake any) error {
-		return check(context.WithValue(ctx, tokenScopeKey{}, tokenScope{audience: audience}), handshake)
+		scope := tokenScopeOf(ctx)
+		scope.audience = audience
+		return check(context.WithValue(ctx, tokenScopeKey{}, scope), handshake)
 	}
 }
 
@@ -31,7 +33,12 @@ func ForAudience(audience string, check Check) Check {
 // since: check still knows the secret, or the key that signed the token.  It ignores the token's
 // age and earlier use, so it must not be used to admit a client.
 func Recheck(check Check, secret string) error {
-	return check(context.WithValue(context.Background(), tokenScopeKey{}, tokenScope{recheck: true}), secret)
+	return RecheckContext(context.Background(), check, secret)
+}
+
+// RecheckContext is [Recheck] for a check that needs its context, as [From] needs the client's address.
+func RecheckContext(ctx context.Context, check Check, secret string) error {
+	return check(context.WithValue(ctx, tokenScopeKey{}, tokenScope{recheck: true}), secret)
 }
 
 // SecretOf returns the token or secret in a handshake that [SecretFile] verifies, or "" if there is

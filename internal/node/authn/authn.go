@@ -35,9 +35,6 @@ type Identity struct {
 	check  auth.Check // nil if no secret was required
 }
 
-// Revoked reports whether the secret that the client presented has been removed since.
-func (id Identity) Revoked() bool { return id.check != nil && auth.Recheck(id.check, id.secret) != nil }
-
 // The refusals of a client that lacks a required credential, as opposed to presenting a wrong one.
 var (
 	ErrNoCertificate error = &auth.Denied{Reason: "no certificate"}

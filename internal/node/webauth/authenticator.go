@@ -65,7 +65,7 @@ func (a *Authenticator) Guard(next http.Handler) http.Handler {
 			http.Error(w, err.Error(), http.StatusUnauthorized)
 			return
 		}
-		ctx, cancel := untilRevoked(acl.WithCaller(r.Context(), c.Caller), c.identity)
+		ctx, cancel := c.identity.UntilRevoked(acl.WithCaller(r.Context(), c.Caller))
 		defer cancel()
 		next.ServeHTTP(w, r.WithContext(ctx))
 	})
@@ -75,27 +75,6 @@ func (a *Authenticator) reportFailedLogin(message string, r *http.Request, err e
 	a.opts.Logger.Info(message, "peer", r.RemoteAddr, "error", err)
 	if a.opts.LoginFailed != nil {
 		a.opts.LoginFailed(r, err)
-	}
-}
-
-// recheckInterval is how long a streaming response may outlive the secret of its request.
-const recheckInterval = 5 * time.Second
-
-// untilRevoked returns a context that ends when the secret of id is removed.
-func untilRevoked(ctx context.Context, id authn.Identity) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithCancel(ctx)
-	var recheck func()
-	recheck = func() {
-		if ctx.Err() != nil || id.Revoked() {
-			cancel()
-			return
-		}
-		time.AfterFunc(recheckInterval, recheck)
-	}
-	first := time.AfterFunc(recheckInterval, recheck)
-	return ctx, func() {
-		first.Stop()
-		cancel()
 	}
 }
 

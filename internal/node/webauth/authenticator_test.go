@@ -281,7 +281,7 @@ func TestStreamEndsWithSecret(t *testing.T) {
 				t.Error("the request ended while its secret was valid")
 			}
 			removed.Store(true)
-			time.Sleep(2 * recheckInterval)
+			time.Sleep(4 * authn.RecheckInterval)
 			if r.Context().Err() == nil {
 				t.Error("the request outlives its secret")
 			}
