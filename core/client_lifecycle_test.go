@@ -215,15 +215,24 @@ func TestProxyOfState(t *testing.T) {
 	if got == p || got.URI() != p.URI() || got.opts.Serializer != "json" {
 		t.Errorf("got %v with %s", got.URI(), got.opts.Serializer)
 	}
-	if state := got.state(); !slices.Contains(state.Methods, "echo") || state.Handshake != "mine" {
+	if state := got.state(); !slices.Contains(state.Methods, "echo") || state.Handshake != "hello" {
 		t.Errorf("passed on before it was used: got %+v", state)
 	}
 	if err := got.Call(t.Context(), "echo", nil, 1); err != nil {
 		t.Error(err)
 	}
 	<-handshakes
-	if h := <-handshakes; h != "mine" {
-		t.Errorf("handshake: got %v", h)
+	if h := <-handshakes; h != "hello" {
+		t.Errorf("a proxy that was sent has the handshake %v, want the default", h)
+	}
+
+	var delegate *Proxy
+	if err := p.Call(t.Context(), "echo", &delegate, python.ProxyState{URI: p.URI(), Handshake: "yours"}); err != nil {
+		t.Fatal(err)
+	}
+	defer delegate.Close()
+	if err := delegate.Call(t.Context(), "echo", nil, 1); err != nil || <-handshakes != "yours" {
+		t.Errorf("a ProxyState has lost its handshake: %v", err)
 	}
 
 	for name, value := range map[string]any{"uri": p.URI(), "text": p.URI().String()} {

@@ -24,11 +24,11 @@ type ProxyOptions struct {
 	// Resolver resolves PYRONAME and PYROMETA URIs at every connect.  Without one, such a URI is an
 	// error.
 	Resolver Resolver
-	// Handshake is sent in CONNECT; nil means "hello".  As in Pyro5, it is included when the proxy
-	// is sent as a value.
+	// Handshake is sent in CONNECT; nil means "hello".  Unlike in Pyro5, it is left out when the
+	// proxy is sent as a value.  To pass it on, send a [python.ProxyState].
 	Handshake any
 	// Credentials, if not nil, replaces Handshake.  It is called for each connection, so it can
-	// return a fresh token.  Its result is not included when the proxy is sent as a value.
+	// return a fresh token.
 	Credentials func(ctx context.Context) (any, error)
 	// ServerToken, if not nil, is called for each connection.  Its result, unless empty, identifies
 	// the client to a server that enforces the cluster's ACL; see naming.Client.ServerToken.

@@ -116,12 +116,12 @@ func (p *Proxy) URI() python.URI {
 	return p.uri
 }
 
-// MarshalPython implements [python.Marshaler].  A proxy is sent as its URI, handshake, serializer
-// and known metadata, without a connection.
+// MarshalPython implements [python.Marshaler].  A proxy is sent as its URI, serializer and known
+// metadata.  Its handshake stays behind, since that may be a password.
 func (p *Proxy) MarshalPython() (any, error) { return p.state(), nil }
 
 func (p *Proxy) state() python.ProxyState {
-	s := python.ProxyState{URI: p.URI(), Handshake: p.opts.Handshake, Serializer: p.opts.Serializer}
+	s := python.ProxyState{URI: p.URI(), Handshake: defaultHandshake, Serializer: p.opts.Serializer}
 	if m := p.known.Load(); m != nil {
 		s.Oneway, s.Methods, s.Attrs = m.Oneway, m.Methods, m.Attrs
 	}
