@@ -3,6 +3,7 @@ package replica
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"log/slog"
@@ -57,6 +58,8 @@ type state struct {
 	sum     uint32 // checksum of the results of all calls
 	votes   votes
 
+	refusedType error // the error of a call that has failed because this program lacks pyro tags
+
 	tracksReplies bool    // the replica is in primary mode
 	newReplies    []reply // with tracksReplies, the additions to results since the last save or restore
 }
@@ -109,6 +112,9 @@ func (s *state) run(c *call, seed [32]byte) (o outcome, took time.Duration) {
 	}()
 	began := time.Now()
 	result, err := s.call(ctx, c)
+	if errors.Is(err, python.ErrRefusedType) {
+		s.refusedType = err
+	}
 	o = s.outcome(c, result, err)
 	return o, time.Since(began)
 }

@@ -37,7 +37,7 @@ func describe(obj any, opts Options, made bool) (*Servant, error) {
 	case opts.Names != nil || opts.Params != nil || opts.Readable != nil || opts.Writable != nil:
 		return nil, fmt.Errorf("core: register %s: Names, Params, Readable and Writable are for Go values, a Servant has its own", s.Class)
 	default:
-		s = &Servant{s.Class, s.Doc, slices.Clone(s.Methods), slices.Clone(s.Attributes)}
+		s = &Servant{s.Class, s.Doc, slices.Clone(s.Methods), slices.Clone(s.Attributes), s.Interface}
 		for i := range s.Methods {
 			s.Methods[i].bound = nil // a caller of Describe may have changed Func since
 		}
@@ -79,7 +79,7 @@ func (s *Servant) check() error {
 	if len(names) == 0 {
 		return fmt.Errorf("nothing to expose (no methods for callers, and option Readable names no field)")
 	}
-	return nil
+	return checkInterface(s.Interface)
 }
 
 // checkName adds a member's name to names.  It fails if the name is private, invalid or a duplicate.

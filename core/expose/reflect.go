@@ -70,6 +70,9 @@ func addMethods(s *Servant, v reflect.Value, opts Options, made bool) error {
 		if err != nil {
 			return fmt.Errorf("method %s: %w (hide it with Names: %q: \"-\")", goName, err, goName)
 		}
+		if err := checkSignature(v.Type().Method(i).Type, 1); err != nil {
+			return fmt.Errorf("method %s: %w", goName, err)
+		}
 		delete(params, name)
 		s.Methods = append(s.Methods, m)
 	}
@@ -201,6 +204,9 @@ func addFields(s *Servant, v reflect.Value, opts Options) error {
 		if !iterator.Is(t) && !isValueType(t) {
 			return fmt.Errorf("field %q: values of type %s cannot be sent", name, t)
 		}
+		if err := checkResult(t); err != nil {
+			return fmt.Errorf("field %q: %w", name, err)
+		}
 		a := Attribute{Name: name, Ordered: python.KeepsOrder(t), Read: f.read}
 		if slices.Contains(opts.Writable, name) {
 			switch {
@@ -208,6 +214,9 @@ func addFields(s *Servant, v reflect.Value, opts Options) error {
 				return fmt.Errorf("option Writable names %q: register a pointer, callers would change a copy", name)
 			case iterator.Is(t):
 				return fmt.Errorf("option Writable names %q: an iterator can only be read", name)
+			}
+			if err := python.CheckReceived(t); err != nil {
+				return fmt.Errorf("field %q: %w", name, err)
 			}
 			a.Write = f.write
 		}

@@ -16,6 +16,9 @@ type Servant struct {
 	Doc        string // docstring of the object
 	Methods    []Method
 	Attributes []Attribute
+	// Interface may be a nil pointer to the Go interface that the methods stand for.  Registration
+	// then checks the types of their parameters and results, as it does for a Go value.
+	Interface any
 }
 
 // Param is a parameter of a [Method].

@@ -61,7 +61,10 @@ func ConvertInto(out, value any) error {
 	if rv.Kind() != reflect.Pointer || rv.IsNil() {
 		return fmt.Errorf("convert into %T, want a non-nil pointer", out)
 	}
-	return ConvertValue(rv.Elem(), value, 0)
+	if err := ConvertValue(rv.Elem(), value, 0); err != nil {
+		return cmp.Or(CheckReceived(rv.Type()), err)
+	}
+	return nil
 }
 
 // ConvertResult is like Convert, for the result of a method.  Its errors begin with the method's
@@ -642,6 +645,9 @@ func convertDict(dst reflect.Value, value any) error {
 
 // convertStruct stores each item of a dict in the struct field with the same name.
 func convertStruct(dst reflect.Value, value any, depth int) error {
+	if err := checkTags(dst.Type()); err != nil {
+		return err
+	}
 	var items map[string]any
 	switch v := value.(type) {
 	case map[string]any:
@@ -664,7 +670,7 @@ func convertStruct(dst reflect.Value, value any, depth int) error {
 	default:
 		return Mismatch(dst, value)
 	}
-	if len(items) > 0 && !slices.ContainsFunc(checkedFields(dst.Type()), func(f Field) bool { _, ok := items[f.Name]; return ok }) {
+	if len(items) > 0 && !slices.ContainsFunc(Fields(dst.Type()), func(f Field) bool { _, ok := items[f.Name]; return ok }) {
 		return errNoField(dst.Type(), value, appendSortedKeys(nil, items))
 	}
 	return convertItems(dst, items, depth)
@@ -692,7 +698,7 @@ func errNoField(t reflect.Type, value any, keys []string) error {
 // convertItems stores items in the matching fields of the struct dst, and ignores the rest.
 func convertItems(dst reflect.Value, items map[string]any, depth int) error {
 	dst.SetZero()
-	for _, f := range checkedFields(dst.Type()) { // field order makes the first error deterministic
+	for _, f := range Fields(dst.Type()) { // field order makes the first error deterministic
 		v, ok := items[f.Name]
 		if !ok {
 			continue

@@ -10,47 +10,105 @@ import (
 )
 
 // Many structs have json tags already, and their authors expect those to name and hide fields on the
-// wire too.  They only cause a warning.
+// wire too.  A struct for which that would be wrong is refused until it has pyro tags.
 //
-// Stored data: durable events and logged calls hold structs under the names that ignore those tags.
+// Stored data: durable events and logged calls hold structs under the names that ignore json tags.
+// So the tags cannot simply count, and the advice begins with the pyro tag that keeps those names.
 
-var checkedFieldCache sync.Map // maps reflect.Type to []Field
+var (
+	tagVerdicts sync.Map // maps reflect.Type to the error of checkTags, which may be nil
 
-// checkedFields is [Fields] for a struct that is being written or read as a dict.  The first call for a
-// type warns of its json tags.  Fields cannot do that, because it also sees types that never travel by
-// their fields, such as a served object or a [Marshaler].
-func checkedFields(t reflect.Type) []Field {
-	if fields, ok := checkedFieldCache.Load(t); ok {
-		return fields.([]Field)
+	// foreignUnnamed is the set of unnamed struct types that were found in structs of other modules.
+	// Reflection does not tell who has declared such a type.
+	foreignUnnamed sync.Map
+)
+
+// checkTags returns an error if the json tags of struct type t hide or rename a field that has no
+// pyro tag.  It is only for a struct that travels by its fields, unlike a served object or a
+// [Marshaler].
+func checkTags(t reflect.Type) error {
+	verdict, ok := tagVerdicts.Load(t)
+	if !ok {
+		verdict = judgeTags(t)
+		tagVerdicts.Store(t, verdict)
 	}
-	fields := Fields(t)
-	_, wasChecked := checkedFieldCache.LoadOrStore(t, fields)
-	if !wasChecked {
-		warnOfJSONTags(t, fields)
-	}
-	return fields
+	err, _ := verdict.(error)
+	return err
 }
 
-func warnOfJSONTags(t reflect.Type, fields []Field) {
-	var advice []string
-	for _, f := range fields {
+func judgeTags(t reflect.Type) error {
+	var refusals, warnings []string
+	for _, f := range Fields(t) {
 		// The embedded structs on the way to a field have tags too, which may hide or nest it.
-		for depth := range f.Index {
-			a := tagAdvice(t.FieldByIndex(f.Index[:depth+1]))
-			if a != "" && !slices.Contains(advice, a) {
-				advice = append(advice, a)
+		owner := t
+		for _, i := range f.Index {
+			field, isForeign := owner.Field(i), isForeignStruct(owner)
+			if isForeign {
+				noteForeign(field.Type)
 			}
+
+			advice := tagAdvice(field)
+			switch {
+			case advice == "":
+			case !isForeign:
+				refusals = appendNew(refusals, advice)
+			case field.Tag.Get("json") == "-":
+				const remedy = "; if you cannot change the module of %s, use a struct of your own in its place"
+				refusals = appendNew(refusals, advice+fmt.Sprintf(remedy, owner))
+			default:
+				warnings = appendNew(warnings, advice)
+			}
+			owner = baseType(field.Type)
 		}
 	}
-	if len(advice) == 0 {
-		return
+
+	if refusals != nil {
+		return fmt.Errorf("%s has json tags, which Pyro ignores: %s. Stored events and running peers need the present names",
+			t, strings.Join(refusals, "; "))
 	}
-	// The tags are in the message, because the default logger would escape their quotes in an attribute.
-	slog.Warn("Pyro ignores json tags: "+strings.Join(advice, "; "), slog.String("type", t.String()))
+	if warnings != nil {
+		// The tags are in the message, because the default logger would escape their quotes in an attribute.
+		slog.Warn("Pyro ignores json tags: "+strings.Join(warnings, "; "), slog.String("type", t.String()))
+	}
+	return nil
 }
 
-// tagAdvice suggests two pyro tags for a field: one with the effect of its json tag, and one that
-// keeps the current behavior.  It returns "" if the field needs no tag.
+func appendNew(list []string, s string) []string {
+	if slices.Contains(list, s) {
+		return list
+	}
+	return append(list, s)
+}
+
+// isForeignStruct reports whether another module declares t, so that the program may be unable to add tags.
+func isForeignStruct(t reflect.Type) bool {
+	if t.Name() == "" {
+		_, ok := foreignUnnamed.Load(t)
+		return ok
+	}
+	return !isOwnPackage(t.PkgPath())
+}
+
+// noteForeign records the unnamed struct that the type of a field of another module is, or contains.
+func noteForeign(t reflect.Type) {
+	seen := make(map[reflect.Type]bool) // A named type may be its own element.
+	for hasElem(t) && !seen[t] {
+		seen[t] = true
+		t = t.Elem()
+	}
+	if t.Kind() == reflect.Struct && t.Name() == "" {
+		foreignUnnamed.Store(t, nil)
+		tagVerdicts.Delete(t)
+	}
+}
+
+func hasElem(t reflect.Type) bool {
+	k := t.Kind()
+	return k == reflect.Pointer || k == reflect.Slice || k == reflect.Array || k == reflect.Map
+}
+
+// tagAdvice suggests two pyro tags for a field: one that keeps its present name, and one with the
+// effect of its json tag.  It returns "" if the field needs no tag.
 func tagAdvice(f reflect.StructField) string {
 	wireName := FieldName(f.Name)
 	if f.Anonymous && isStruct(f.Type) {
@@ -63,10 +121,10 @@ func tagAdvice(f reflect.StructField) string {
 	case hasPyroTag, jsonName == "", jsonName == wireName:
 		return ""
 	case jsonTag == "-":
-		return fmt.Sprintf(`add pyro:"-" to %s to hide it, or pyro:%q to go on sending it`, f.Name, wireName)
+		return fmt.Sprintf(`add pyro:%q to %s to go on sending it, or pyro:"-" to hide it`, wireName, f.Name)
 	case jsonName == "-", !f.IsExported():
 		// A pyro tag with the JSON name would omit the field, and not rename it.
-		return fmt.Sprintf("%s cannot have its JSON name, so add pyro:%q to leave it as it is", f.Name, wireName)
+		return fmt.Sprintf("add pyro:%q to %s, which cannot have its JSON name", wireName, f.Name)
 	}
-	return fmt.Sprintf("add pyro:%q to %s, or pyro:%q to leave it as it is", jsonName, f.Name, wireName)
+	return fmt.Sprintf("add pyro:%q to %s to keep its present name, or pyro:%q to rename it", wireName, f.Name, jsonName)
 }

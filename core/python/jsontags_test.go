@@ -1,12 +1,16 @@
 package python
 
 import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
 	"reflect"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
-
-	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testlog"
 )
 
 type taggedOrder struct {
@@ -21,27 +25,28 @@ type taggedText struct {
 
 func (x taggedText) MarshalText() ([]byte, error) { return []byte(x.Value), nil }
 
-// These tests record the default logger, so they do not run in parallel.
-func TestJSONTagsWarnOnceWhenWritten(t *testing.T) {
+func TestJSONTagsAreRefused(t *testing.T) {
+	t.Parallel()
 	type Card struct{ Number, Owner string }
 	type card Card
-	const orderAdvice = `add pyro:"item_ids" to ItemIDs, or pyro:"item_i_ds" to leave it as it is; ` +
-		`add pyro:"-" to CardToken to hide it, or pyro:"card_token" to go on sending it`
+	const orderAdvice = `add pyro:"item_i_ds" to ItemIDs to keep its present name, or pyro:"item_ids" to rename it; ` +
+		`add pyro:"card_token" to CardToken to go on sending it, or pyro:"-" to hide it`
 	for name, tt := range map[string]struct {
 		value any
 		want  string
 	}{
 		"renamed and hidden": {taggedOrder{}, orderAdvice},
+		"nested":             {map[string][]*taggedOrder{"a": {{}}}, orderAdvice},
 		"promoted fields":    {struct{ *taggedOrder }{}, orderAdvice},
 		"hidden embedded struct": {struct {
 			Card `json:"-"`
-		}{}, `add pyro:"-" to Card to hide it, or pyro:"" to go on sending it`},
+		}{}, `add pyro:"" to Card to go on sending it, or pyro:"-" to hide it`},
 		"named embedded struct": {struct {
 			Card `json:"card"`
-		}{}, `add pyro:"card" to Card, or pyro:"" to leave it as it is`},
+		}{}, `add pyro:"" to Card to keep its present name, or pyro:"card" to rename it`},
 		"unexported embedded struct": {struct {
 			card `json:"card"`
-		}{}, `card cannot have its JSON name, so add pyro:"" to leave it as it is`},
+		}{}, `add pyro:"" to card, which cannot have its JSON name`},
 		"pyro tags": {struct {
 			Card `json:"card" pyro:""`
 			A    int `json:"x" pyro:"a"`
@@ -55,33 +60,110 @@ func TestJSONTagsWarnOnceWhenWritten(t *testing.T) {
 		"marshals itself": {taggedText{}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			checkedFieldCache.Clear()
-			log := testlog.Default(t)
-			KeepsOrder(reflect.TypeOf(tt.value)) // as a daemon does for each parameter
-			for range 2 {
-				if _, err := reduce(tt.value); err != nil {
-					t.Fatal(err)
-				}
+			typ := reflect.TypeOf(tt.value)
+			_, written := Msgpack{}.AppendValue(nil, tt.value)
+			errs := map[string]error{"write": written, "CheckSent": CheckSent(typ)}
+			if tt.want != "" {
+				errs["read"] = Convert(reflect.New(typ).Interface(), map[string]any{"a": []any{map[string]any{}}})
+				errs["CheckReceived"] = CheckReceived(typ)
 			}
-			got := log.Lines("")
-			isWarnedOnce := len(got) == 1 && strings.Contains(got[0], "json tags: "+tt.want+" type=")
-			isRightlySilent := len(got) == 0 && tt.want == ""
-			if !isWarnedOnce && !isRightlySilent {
-				t.Errorf("got %q, want %q", got, tt.want)
+			for step, err := range errs {
+				if (err == nil) != (tt.want == "") || (err != nil && !strings.Contains(err.Error(), "ignores: "+tt.want+". ")) {
+					t.Errorf("%s: got %v, want %q", step, err, tt.want)
+				}
 			}
 		})
 	}
 }
 
-func TestJSONTagsWarnWhenReadAndChangeNothing(t *testing.T) {
-	checkedFieldCache.Clear()
-	log := testlog.Default(t)
-	var got taggedOrder
-	err := ConvertValue(reflect.ValueOf(&got).Elem(), map[string]any{"item_ids": []any{int64(1)}, "card_token": "t"}, 0)
-	if want := (taggedOrder{CardToken: "t"}); err != nil || !reflect.DeepEqual(got, want) {
+func TestFirstAdviceReadsStoredValues(t *testing.T) {
+	t.Parallel()
+	type order struct {
+		ItemIDs   []int  `json:"item_ids" pyro:"item_i_ds"`
+		CardToken string `json:"-" pyro:"card_token"`
+	}
+	var got order
+	err := Convert(&got, map[string]any{"item_i_ds": []any{int64(1)}, "card_token": "t"})
+	if want := (order{[]int{1}, "t"}); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, %v, want %+v", got, err, want)
 	}
-	if lines := log.Lines("type=python.taggedOrder"); len(lines) != 1 {
-		t.Errorf("got %q, want one warning", lines)
+}
+
+func (x *taggedText) UnmarshalText(b []byte) error { x.Value = string(b); return nil }
+
+// A peer must not be able to make a correct program look faulty, since a replica would stop.
+func TestDictForTextIsNoRefusalOfTheType(t *testing.T) {
+	t.Parallel()
+	err := Convert(new(taggedText), map[string]any{"value": "x"})
+	if err == nil || errors.Is(err, ErrRefusedType) {
+		t.Errorf("got %v, want an error about the value", err)
+	}
+}
+
+type taggedError struct {
+	Query string `json:"-"`
+}
+
+func (taggedError) Error() string { return "failed" }
+
+func TestJSONTagsAreRefusedByTheRegistry(t *testing.T) {
+	t.Parallel()
+	for name, register := range map[string]func(){
+		"class": func() { RegisterClass[taggedOrder]("shop.TaggedOrder") },
+		"error": func() { RegisterError[taggedError]("shop.TaggedError") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			defer func() {
+				if got := fmt.Sprint(recover()); !strings.Contains(got, `pyro:"-"`) {
+					t.Errorf("got the panic %s, want the advice", got)
+				}
+			}()
+			register()
+		})
+	}
+}
+
+// Only a built program knows its modules.
+func TestJSONTagsOfAnotherModule(t *testing.T) {
+	t.Parallel()
+	root, err := filepath.Abs("../..")
+	if err != nil {
+		t.Fatal(err)
+	}
+	const renamed = "type Renamed struct { A int `json:\"x\"`; In []struct { B int `json:\"y\"` } }\n"
+	dir := t.TempDir()
+	for name, text := range map[string]string{
+		"go.work":    fmt.Sprintf("go 1.26.0\nuse .\nuse %q\n", root),
+		"go.mod":     "module example.com/shop\ngo 1.26.0\nrequire example.com/shop/lib v0.0.0\nreplace example.com/shop/lib => ./lib\n",
+		"own/own.go": "package own\n" + renamed,
+		"lib/go.mod": "module example.com/shop/lib\ngo 1.26.0\n",
+		"lib/lib.go": "package lib\n" + renamed + "type Hidden struct { A int `json:\"-\"` }\n",
+		"main.go": `package main
+import ("fmt"; "example.com/shop/lib"; "example.com/shop/own"; "github.com/pyro-cluster/pyro-cluster/core/python")
+func main() {
+	var r lib.Renamed
+	python.Convert(&r, map[string]any{"in": []any{map[string]any{"b": int64(2)}}})
+	for _, v := range []any{r, struct{ lib.Renamed }{r}, lib.Hidden{}, own.Renamed{}} {
+		text, err := python.JSON{}.AppendValue(nil, v)
+		fmt.Println(string(text), err)
+	}
+}`,
+	} {
+		path := filepath.Join(dir, name)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(text), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	want := regexp.MustCompile(`^(\{"a": ?0, ?"in": ?\[\{"b": ?2\}\]\} <nil>\n){2}.*lib.Hidden.*a struct of your own.*\n.*own.Renamed has json tags.*\n$`)
+	for _, target := range []string{".", "main.go"} {
+		var log strings.Builder
+		run := exec.CommandContext(t.Context(), "go", "run", target)
+		run.Dir, run.Stderr = dir, &log
+		run.Env = append(os.Environ(), "GOWORK="+filepath.Join(dir, "go.work"))
+		got, err := run.Output()
+		if err != nil || !want.Match(got) || !strings.Contains(log.String(), "type=lib.Renamed") {
+			t.Errorf("go run %s: got %s, %v, with the log %s", target, got, err, &log)
+		}
 	}
 }

@@ -229,12 +229,15 @@ func reduceStruct(rv reflect.Value) (any, error) {
 	if len(fields) == 0 && rv.NumField() > 0 {
 		return nil, fmt.Errorf("%s has no exported fields", rv.Type())
 	}
-	return appendFields(make(Dict, 0, len(fields)), rv), nil
+	if err := checkTags(rv.Type()); err != nil {
+		return nil, err
+	}
+	return appendFields(make(Dict, 0, len(fields)), rv, fields), nil
 }
 
-// appendFields appends the fields of a struct.
-func appendFields(d Dict, rv reflect.Value) Dict {
-	for _, f := range checkedFields(rv.Type()) {
+// appendFields appends the fields of a struct that has passed checkTags.
+func appendFields(d Dict, rv reflect.Value, fields []Field) Dict {
+	for _, f := range fields {
 		// A field of an embedded pointer that is nil does not exist.
 		if fv, err := rv.FieldByIndexErr(f.Index); err == nil {
 			d = append(d, Pair{f.Name, fv.Interface()})

@@ -62,8 +62,8 @@ type errorCodec struct {
 // serialization").  Without the latter, Python writes the module and the name of the class.
 //
 // Call RegisterClass at the start of the program, before any value is read.  It panics if class is
-// one of Pyro's own, if T has no fields, or if [RegisterClassFuncs] has registered T for another
-// class.  It is safe for concurrent use.
+// one of Pyro's own, if T has no fields, if a json tag hides or renames a field that has no pyro
+// tag, or if [RegisterClassFuncs] has registered T for another class.  It is safe for concurrent use.
 func RegisterClass[T any](class string) {
 	typ := reflect.TypeFor[T]()
 	base := baseType(typ)
@@ -72,6 +72,9 @@ func RegisterClass[T any](class string) {
 	}
 	if len(Fields(base)) == 0 && base.NumField() > 0 {
 		panic(fmt.Sprintf("core: register class %s: %s has no exported fields", class, typ))
+	}
+	if err := checkTags(base); err != nil {
+		panic(fmt.Sprintf("core: register class %s: %v", class, err))
 	}
 	registerClass(&classCodec{class: class, typ: typ})
 }
@@ -107,6 +110,9 @@ func RegisterError[E error](class ExceptionClass) {
 	typ := reflect.TypeFor[E]()
 	if baseType(typ).Kind() != reflect.Struct {
 		panic(fmt.Sprintf("core: register exception %s: %s is no struct", class, typ))
+	}
+	if err := checkTags(baseType(typ)); err != nil {
+		panic(fmt.Sprintf("core: register exception %s: %v", class, err))
 	}
 	registerException(&errorCodec{class: class, typ: typ})
 }
@@ -253,7 +259,8 @@ func asType(t reflect.Type, v reflect.Value) (reflect.Value, bool) {
 func (c *classCodec) dict(v reflect.Value) (d Dict, err error) {
 	d = Dict{{classKey, c.class}}
 	if c.encode == nil {
-		return appendFields(d, reflect.Indirect(v)), nil
+		v = reflect.Indirect(v)
+		return appendFields(d, v, Fields(v.Type())), nil
 	}
 	defer c.recoverAs(&err)
 	attrs, err := c.encode(v)
@@ -394,7 +401,7 @@ func (c *errorCodec) exception(v reflect.Value, whole error) *Exception {
 		return c.class.New("%s", whole.Error())
 	}
 	hasArgs := false
-	for _, p := range appendFields(nil, v) {
+	for _, p := range appendFields(nil, v, Fields(v.Type())) {
 		if p.Key == argsField {
 			hasArgs = true
 			e.Args = argsOf(p.Value)

@@ -74,7 +74,7 @@ func (p *CalculatorProxy) Clear(ctx context.Context) error {
 
 // CalculatorServant returns an object for [core.Daemon.Register] whose methods are those of impl.
 func CalculatorServant(impl Calculator) *expose.Servant {
-	return &expose.Servant{Class: "Calculator", Doc: "Calculator calculates and remembers what it has done.", Methods: []expose.Method{
+	return &expose.Servant{Class: "Calculator", Doc: "Calculator calculates and remembers what it has done.", Interface: (*Calculator)(nil), Methods: []expose.Method{
 		{
 			Name:      "add",
 			Signature: "(*terms: float) -> float",

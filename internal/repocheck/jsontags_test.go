@@ -16,9 +16,9 @@ import (
 const onlyJSON = "cluster/internal/storage cmd/... internal/base/protocol/jobview internal/cli/... " +
 	"internal/node/diagnosis loadtest/internal/pyclient loadtest/bench/internal/peer internal/loadtest/report"
 
-// A user cannot add a pyro tag to our types, so none of them may cause package python's warning about
-// json tags.  The test reads the source, since no run sends every type.
-func TestOwnJSONTagsCauseNoWarning(t *testing.T) {
+// A user cannot add a pyro tag to our types, so none of them may cause package python's error or warning
+// about json tags.  The test reads the source, since no run sends every type.
+func TestOwnJSONTagsNeedNoPyroTag(t *testing.T) {
 	t.Parallel()
 	const filesOfPackage = "{{range .GoFiles}}{{$.ImportPath}}/{{.}}\n{{end}}"
 	files := token.NewFileSet()

@@ -373,7 +373,7 @@ func (w *goWriter) servant() {
 	if s.doc != "" {
 		w.f("Doc: %q, ", strings.TrimSpace(s.doc))
 	}
-	w.f("Methods: []expose.Method{\n")
+	w.f("Interface: (*%s)(nil), Methods: []expose.Method{\n", s.name)
 	python := newStubWriter(s)
 	for _, m := range s.methods {
 		w.servantMethod(m, python.signature(m))

@@ -80,7 +80,7 @@ func (proxy *benchProxy) Received(ctx context.Context) (int64, error) {
 
 // benchServant returns an object for [core.Daemon.Register] whose methods are those of impl.
 func benchServant(impl bench) *expose.Servant {
-	return &expose.Servant{Class: "bench", Doc: "bench is what the server of [Pyro] offers, under names that are as long as those of other\nsystems.", Methods: []expose.Method{
+	return &expose.Servant{Class: "bench", Doc: "bench is what the server of [Pyro] offers, under names that are as long as those of other\nsystems.", Interface: (*bench)(nil), Methods: []expose.Method{
 		{
 			Name:      "add",
 			Signature: "(a: int, b: int) -> int",

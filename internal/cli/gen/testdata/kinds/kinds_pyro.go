@@ -430,7 +430,7 @@ func (proxy *KindsProxy) MoveTo(ctx context.Context, target shapes.Point) (shape
 
 // KindsServant returns an object for [core.Daemon.Register] whose methods are those of impl.
 func KindsServant(impl Kinds) *expose.Servant {
-	return &expose.Servant{Class: "Kinds", Doc: "Kinds has a method of every kind.\n\nIts comment has \"quotes\", a \\ and a second paragraph:\n\n\tand code", Methods: []expose.Method{
+	return &expose.Servant{Class: "Kinds", Doc: "Kinds has a method of every kind.\n\nIts comment has \"quotes\", a \\ and a second paragraph:\n\n\tand code", Interface: (*Kinds)(nil), Methods: []expose.Method{
 		{
 			Name:      "basic",
 			Signature: "(b: bool, i: int, i64: int, u64: int, f: float, s: str, p: bytes) -> tuple[bool, int, int, int, float, str, bytes]",

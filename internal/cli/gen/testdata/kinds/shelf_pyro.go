@@ -59,7 +59,7 @@ func (p *shelfProxy) Dict() (map[string]int, error) {
 
 // shelfServant returns an object for [core.Daemon.Register] whose methods are those of impl.
 func shelfServant(impl shelf) *expose.Servant {
-	return &expose.Servant{Class: "shelf", Doc: "shelf is not exported, and its methods are called like types of Python.", Methods: []expose.Method{
+	return &expose.Servant{Class: "shelf", Doc: "shelf is not exported, and its methods are called like types of Python.", Interface: (*shelf)(nil), Methods: []expose.Method{
 		{
 			Name:      "list",
 			Signature: "(int: builtins.int) -> builtins.list[str]",
