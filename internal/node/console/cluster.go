@@ -79,7 +79,7 @@ func (p *Page) showCluster(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	c := &clusterPage{
-		Names:     counts{now.names.all, now.names.groups, now.names.members, now.names.members - now.names.alive},
+		Names:     p.visibleCounts(r.Context(), now),
 		MayManage: f.Who != "" && p.allows(r.Context(), "admin", ""),
 		NoBackup:  true,
 	}
@@ -109,6 +109,20 @@ func (p *Page) showCluster(w http.ResponseWriter, r *http.Request) {
 	c.Certificates = c.Certificates[:min(len(c.Certificates), shownCertificate)]
 	f.Page = c
 	p.show(w, http.StatusOK, "cluster.html", f)
+}
+
+// visibleCounts counts the names that the user may look up, and the members of their groups.
+func (p *Page) visibleCounts(ctx context.Context, now *clusterState) counts {
+	allowed, err := p.allowed(ctx, "lookup")
+	n := p.current()
+	if n == nil || err != nil {
+		return counts{}
+	}
+	names := now.names
+	if !allowed("*") {
+		names = p.lookups.countAmong(n.LocalView(), allowed)
+	}
+	return counts{names.all, names.groups, names.members, names.members - names.alive}
 }
 
 // rowOf summarizes the status of a node.

@@ -40,3 +40,30 @@ func TestTreeIgnoresHiddenNames(t *testing.T) {
 		}
 	})
 }
+
+func TestFirstPageCountsOnlyVisibleNames(t *testing.T) {
+	for prefix, want := range map[string]string{
+		"":       "Names 4 Object groups 2 Group members 2",
+		"shop.":  "Names 2 Object groups 1 Group members 1",
+		"other.": "Names 0 Object groups 0 Group members 0",
+	} {
+		t.Run(prefix, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, n *consoletest.Node) {
+				for _, branch := range []string{"shop.", "merger."} {
+					n.Do(fsm.Command{Kind: fsm.KindRegister, Name: branch + "plan", URI: "PYRO:x@h:1"},
+						fsm.Command{Kind: fsm.KindJoin, Name: branch + "vault", Member: fsm.Member{ID: "a", URI: "PYRO:a@h:1"}})
+				}
+				p := n.Serve(console.Options{Authorize: func(_ context.Context, _, name string) error {
+					if !strings.HasPrefix(name, prefix) {
+						return errors.New("refused")
+					}
+					return nil
+				}})
+				synctest.Wait()
+				if got := textOf(get(p, "/").Body.String()); !strings.Contains(got, want) {
+					t.Errorf("got\n%s\nwant %q", got, want)
+				}
+			})
+		})
+	}
+}

@@ -87,6 +87,13 @@ func (l *lookups) searchAmong(v *fsm.View, text, after string, allowed func(name
 	return f
 }
 
+// countAmong counts the names of a user who may not look up all of them.
+func (l *lookups) countAmong(v *fsm.View, allowed func(name string) bool) registry {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return countNames(v, allowed)
+}
+
 // children returns up to limit direct children of the prefix under, starting behind the name after.
 // names counts all names with that prefix, and more reports whether further items follow.
 func children(v *fsm.View, under, after string, limit int) (items []item, names int, more bool) {

@@ -55,9 +55,13 @@ type registry struct {
 	dead                        []string // groups without a member that answers
 }
 
-func countNames(v *fsm.View) registry {
+// countNames counts the names that are allowed; nil allows all.
+func countNames(v *fsm.View, allowed func(name string) bool) registry {
 	r := registry{revision: v.Revision()}
 	for g := range v.Groups("") {
+		if allowed != nil && !allowed(g.Name) {
+			continue
+		}
 		alive := 0
 		for i := range g.Members {
 			if g.Members[i].Health == fsm.Alive {
@@ -70,6 +74,10 @@ func countNames(v *fsm.View) registry {
 		if alive == 0 {
 			r.dead = append(r.dead, g.Name)
 		}
+	}
+	if allowed != nil {
+		_, r.all, _ = allowedChildren(v, "", "", 0, allowed)
+		return r
 	}
 	r.all = v.Count()
 	for range replicatedOnly(v, "") {
@@ -150,7 +158,7 @@ func (p *Page) poll(ctx context.Context, before *clusterState) *clusterState {
 	if v := n.LocalView(); before != nil && before.names.revision == v.Revision() {
 		now.names = before.names
 	} else {
-		now.names = countNames(v)
+		now.names = countNames(v, nil)
 	}
 	asking, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
