@@ -11,7 +11,7 @@
 //
 // [Parse] reads them, and [Rules.Decide] evaluates them.  A cluster stores its ACL in the
 // replicated state, and each node has a [Guard] that enforces it for the callers of its services.
-// Servers of objects enforce the same ACL with [Follow].
+// The servers of naming.Serve enforce the same ACL by themselves, and other daemons with [Follow].
 //
 // # Who
 //

@@ -8,21 +8,19 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/servedcall"
+	"github.com/pyro-cluster/pyro-cluster/internal/client/guard"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// followEvery is the interval at which a server of objects polls the rules.
-const followEvery = time.Second
-
-// Follow returns a guard with the ACL of a cluster, for a server of objects that clients call
-// directly.  The guard polls for new rules every second until ctx ends.  While no node answers, the
+// Follow returns a guard with the ACL of a cluster, for a program that has a [core.Daemon] of its own.
+// [naming.Serve] needs none, since it enforces the ACL by itself.  The guard polls for new rules every second until ctx ends.  While no node answers, the
 // last rules stay in force.  Follow waits for a starting node to learn the rules, and fails if the
 // client's timeout ends first.
 //
 // Callers must be authenticated: give the server's [core.DaemonOptions] a ValidateHandshake from
 // [Guard.Authenticate], or from package auth.
 func Follow(ctx context.Context, ns *naming.Client, opts GuardOptions) (*Guard, error) {
-	ctx = naming.WithConsistency(ctx, naming.MaxAge(followEvery))
+	ctx = naming.WithConsistency(ctx, naming.MaxAge(guard.PollInterval))
 	first, err := ns.Rules(ctx)
 	if err != nil {
 		return nil, err
@@ -32,7 +30,7 @@ func Follow(ctx context.Context, ns *naming.Client, opts GuardOptions) (*Guard, 
 	g := NewGuard(func() (string, uint64) { r := now.Load(); return r.Text, r.Revision }, opts)
 	g.nodes = ns
 	go func() {
-		tick := time.NewTicker(followEvery)
+		tick := time.NewTicker(guard.PollInterval)
 		defer tick.Stop()
 		reachable := true
 		for {
@@ -42,7 +40,7 @@ func Follow(ctx context.Context, ns *naming.Client, opts GuardOptions) (*Guard, 
 			case <-tick.C:
 			}
 			if clients := g.clients.Load(); clients != nil {
-				bounded, cancel := context.WithTimeout(ctx, nodeTimeout)
+				bounded, cancel := context.WithTimeout(ctx, guard.NodeTimeout)
 				_ = clients.refresh(bounded) // an outage is logged below
 				cancel()
 			}
@@ -70,8 +68,8 @@ func (g *Guard) Intercept(object string) func(ctx context.Context, member string
 			return run(ctx)
 		}
 		called := cmp.Or(servedcall.ObjectName(ctx), object)
-		if err := g.CheckCall(g.clients.Load().withClient(ctx), called, member); err != nil {
-			return cmp.Or(g.clients.Load().dismissIfUnchecked(ctx), err)
+		if err := g.checkCall(ctx, called, member); err != nil {
+			return err
 		}
 		return run(ctx)
 	}

@@ -10,7 +10,9 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/topic"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/glob"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/yamlfile"
+	"github.com/pyro-cluster/pyro-cluster/internal/client/guard"
 )
 
 // Action is the verb of a permission.
@@ -327,42 +329,14 @@ func (r *Rules) Decide(c Caller, do Action, name string) Decision {
 }
 
 func (r *rule) isAbout(c Caller) bool {
-	return slices.ContainsFunc(r.who, func(who string) bool {
-		switch who {
-		case anyone:
-			return true
-		case local:
-			return c.IsLocal()
-		}
-		return c.Name != "" && Matches(who, c.Name)
-	})
+	return slices.ContainsFunc(r.who, func(who string) bool { return guard.IsWho(who, c.Name, c.IsLocal) })
 }
 
 func (p *permission) isAbout(do Action) bool { return p.action == do || p.action == all }
 
 // Matches reports whether text matches a pattern, in which a star matches any text.  A star in text
 // is matched only by a star, so a pattern matches another only if it covers all of its matches.
-func Matches(pattern, text string) bool {
-	start, rest, star := strings.Cut(pattern, "*")
-	if !star {
-		return pattern == text
-	}
-	if !strings.HasPrefix(text, start) {
-		return false
-	}
-	text = text[len(start):]
-	for {
-		part, next, more := strings.Cut(rest, "*")
-		if !more {
-			return strings.HasSuffix(text, part)
-		}
-		i := strings.Index(text, part)
-		if i < 0 {
-			return false
-		}
-		text, rest = text[i+len(part):], next
-	}
-}
+func Matches(pattern, text string) bool { return glob.Matches(pattern, text) }
 
 // overlaps reports whether some text matches both patterns a and b.
 func overlaps(a, b string) bool {

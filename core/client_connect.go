@@ -15,9 +15,6 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/sockerr"
 )
 
-// annotationServerToken carries the result of [ProxyOptions].ServerToken in CONNECT.
-const annotationServerToken = "PCTK"
-
 // connector makes the connections of a proxy, and remembers what the server speaks.
 type connector struct {
 	proxy   *Proxy
@@ -167,7 +164,7 @@ func (d *connector) dialAndHandshake(ctx context.Context, uri python.URI, serial
 	c.setVersion(version)
 	if sign := d.proxy.opts.ServerToken; sign != nil && version != wire.Version48 {
 		if token := sign(uri); token != "" {
-			ctx = WithAnnotation(ctx, annotationServerToken, []byte(token))
+			ctx = WithAnnotation(ctx, wire.AnnotationServerToken, []byte(token))
 		}
 	}
 	data, err := d.handshakeData(ctx)

@@ -46,13 +46,21 @@ func (o *object) runBatch(call *servedCall, calls []any) (any, error) {
 
 // batched returns the method of a call in a batch.
 func (o *object) batched(item any) (*method, error) {
+	name, err := batchedName(item)
+	if err != nil {
+		return nil, err
+	}
+	return o.method(name)
+}
+
+func batchedName(item any) (string, error) {
 	parts, _ := python.Sequence(item)
 	if len(parts) != 3 {
-		return nil, python.ValueError.New("a call in a batch is (method, args, kwargs), got %s of %d", python.TypeName(item), len(parts))
+		return "", python.ValueError.New("a call in a batch is (method, args, kwargs), got %s of %d", python.TypeName(item), len(parts))
 	}
 	name, ok := parts[0].(string)
 	if !ok {
-		return nil, python.TypeError.New("attribute name must be string, not '%s'", python.TypeName(parts[0]))
+		return "", python.TypeError.New("attribute name must be string, not '%s'", python.TypeName(parts[0]))
 	}
-	return o.method(name)
+	return name, nil
 }

@@ -29,6 +29,7 @@ type serverConn struct {
 	tls              *tls.ConnectionState // nil without TLS
 	principal        string               // see SetPrincipal
 	value            any                  // see SetConnValue
+	gate             servedcall.Gate      // nil allows every call
 	name             callerName           // see CallerName
 	session          session
 	caller           waitingCaller                             // unused if multiplexed

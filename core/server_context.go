@@ -195,6 +195,10 @@ func (c *servedCall) Value(key any) any {
 			return nil
 		}
 		return c.conn.dismiss
+	case servedcall.SetGateKey:
+		if c.handshake {
+			return func(g servedcall.Gate) { c.conn.gate = g }
+		}
 	case batchIndexKey:
 		return nil
 	case callIDKey:

@@ -51,7 +51,7 @@ func (dp *dispatcher) accept(r *incoming, known *target, args []byte) {
 	method := known.method
 	r.method = method
 	r.direct = known.direct && r.Flags&^(wire.FlagCorrelationID|wire.FlagOneway) == 0 && !dp.conn.isDraining() &&
-		(method.resultsByKey == nil || !r.HasAnnotation(once.Annotation)) &&
+		dp.conn.allows(method) && (method.resultsByKey == nil || !r.HasAnnotation(once.Annotation)) &&
 		r.args.Scan(args) && method.takes(r.args.N) &&
 		// A method without generated code takes the slow path in two cases: its arguments may fail
 		// to decode, which must be reported as not executed, or it is a oneway call that needs its

@@ -85,6 +85,9 @@ func (dp *dispatcher) invoke(call *servedCall, m wire.Message, s python.Serializ
 	}
 	call.observation.of(o.observed.unknown)
 	call.observation.meter(call)
+	if err := dp.conn.checkGate(call, o, r, m.Flags); err != nil {
+		return dp.replyError(call, m, s, err, nil)
+	}
 	if dp.conn.daemon.opts.CancelAbandoned && r.Object != daemonID && o.mayCancel(r.Method, m.Flags) {
 		defer call.watchCaller()()
 	}

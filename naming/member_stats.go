@@ -85,7 +85,7 @@ func (m *meters) start(ctx context.Context, ns *Client, uris map[string]python.U
 				stats := m.objects[group].TakeMessage()
 				stats.Report = memberstats.AddSerial(ctx, stats.Report)
 				// The next report makes up for a lost one.
-				_ = ns.nodes.Tell(ctx, "report_stats", group, uri.String(), stats)
+				_ = ns.nodes.Ask(ctx, "report_stats", nil, group, uri.String(), stats)
 			}
 		}
 	})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/deadline"
+	"github.com/pyro-cluster/pyro-cluster/internal/client/guard"
 )
 
 const (
@@ -18,16 +19,19 @@ const (
 	maxProblem     = 200 // characters of a failed check's error that are reported
 )
 
-// readiness runs [ServeOptions].Health, and reports the results to the nodes.
+// readiness runs [ServeOptions].Health, and reports the results to the nodes.  The members are also
+// unready while their guard has a problem.
 type readiness struct {
-	health func(context.Context) error
+	health func(context.Context) error // may be nil
+	guard  *guard.Guard                // may be nil
 	ns     *Client
 	uris   map[string]python.URI // member URIs, keyed by group
 	logger *slog.Logger
 
-	running    chan string // gets the problem of the check in progress; nil if there is none
-	problem    string      // why the members are unready; empty if they are ready
-	unreported bool        // the last report failed
+	running         chan string // gets the problem of the check in progress; nil if there is none
+	problem         string      // why the members are unready; empty if they are ready
+	unreported      bool        // the last report failed
+	isListedUnready bool        // the nodes may have a problem on record
 }
 
 // start reports the last check, and keeps checking and reporting until stop is called.  Every result
@@ -87,7 +91,13 @@ func (r *readiness) run(ctx context.Context, result chan<- string) {
 		text := []rune(problem) // the conversion also replaces invalid UTF-8
 		result <- string(text[:min(len(text), maxProblem)])
 	}()
-	err := r.health(ctx)
+	var err error
+	if r.guard != nil {
+		err = r.guard.Problem()
+	}
+	if err == nil && r.health != nil {
+		err = r.health(ctx)
+	}
 	if err == nil {
 		err = context.Cause(ctx)
 	}
@@ -99,6 +109,9 @@ func (r *readiness) run(ctx context.Context, result chan<- string) {
 
 // report sends r.problem for each member, and warns when that begins to fail.
 func (r *readiness) report(ctx context.Context) {
+	if r.health == nil && r.problem == "" && !r.isListedUnready {
+		return
+	}
 	var failed error
 	for group, uri := range r.uris {
 		if err := r.ns.callPeriodic(ctx, "report", nil, group, uri.String(), map[string]any{"unready": r.problem}); err != nil {
@@ -109,4 +122,5 @@ func (r *readiness) report(ctx context.Context) {
 		r.logger.Warn("the health check has no effect: its result cannot be reported", slog.Any("error", failed))
 	}
 	r.unreported = failed != nil
+	r.isListedUnready = r.problem != "" || r.unreported
 }

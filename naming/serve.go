@@ -14,6 +14,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/host"
+	"github.com/pyro-cluster/pyro-cluster/internal/client/guard"
 )
 
 // ServeOptions configure [Serve].  The zero value is useful.
@@ -27,6 +28,14 @@ type ServeOptions struct {
 	// objects that have the method.  An ACL guard in Intercept checks each of several objects under
 	// its own name.
 	Object expose.Options
+	// NoACL turns the server's guard off, so that everybody who can connect may call every method.
+	// PCLUSTER_SERVE_ACL=false does the same.  By default the server admits only the callers that the nodes
+	// would admit, and applies the call rules of the cluster's ACL.  A name that Daemon.ValidateHandshake sets
+	// is the caller's name in those rules.
+	//
+	// While everybody may call everything, the server verifies no token, so a call through a node has no
+	// caller's name.  With PCLUSTER_SERVE_ACL=true it always identifies its callers.
+	NoACL bool
 	// Group, if not nil, makes each object a member of the group with its name until Serve returns.
 	// Its contract must match the group's ([ErrDisagreement]), unless NewContract or the environment
 	// variable PCLUSTER_NEW_CONTRACT is true.  Nil registers each object under its name.
@@ -68,7 +77,8 @@ func (o *ServeOptions) shutdownTimeout() time.Duration {
 //
 // An object's id is its name, so its URI survives a restart if Address has a fixed port.  Names
 // registered without Group stay registered.  Serve returns nil after a graceful shutdown, and
-// otherwise the error of the listener, an object, the name server or the daemon.
+// otherwise the error of the listener, an object, the name server or the daemon.  It also fails if the
+// nodes require a client certificate for which Daemon.TLS does not ask.
 func Serve(ctx context.Context, objects map[string]any, opts ServeOptions) (err error) {
 	if opts.Health != nil && opts.Group == nil {
 		return errors.New("naming: serve: Health requires Group")
@@ -90,6 +100,10 @@ func Serve(ctx context.Context, objects map[string]any, opts ServeOptions) (err 
 		return err
 	}
 	nameCalledObjects(options)
+	guarded, err := newGuard(objects, options, &opts)
+	if err != nil {
+		return fmt.Errorf("naming: serve: %w", err)
+	}
 	stats := newMeters(objects, opts.Daemon.Observer)
 	if opts.Group != nil {
 		opts.Daemon.Observer = stats
@@ -110,9 +124,24 @@ func Serve(ctx context.Context, objects map[string]any, opts ServeOptions) (err 
 		return errors.Join(err, d.Close())
 	}
 	defer endRoles()
+	ns, err := Locate(ctx, opts.Nodes, opts.Client)
+	if err != nil {
+		return errors.Join(err, d.Close())
+	}
+	defer ns.Close()
+	// The client gets the default logger only after it has made its proxies.  They would warn of each
+	// node that restarts, which does not affect this server.
+	ns.opts.Logger = opts.logger()
+	if guarded != nil {
+		stop, err := ns.startGuard(ctx, guarded, d)
+		if err != nil {
+			return errors.Join(fmt.Errorf("naming: serve: %w", err), d.Close())
+		}
+		defer stop()
+	}
 	served := make(chan error, 1)
 	go func() { served <- d.Serve(context.WithoutCancel(ctx)) }() // serve before the names are visible
-	withdraw, err := publish(ctx, objects, options, uris, stats, opts)
+	withdraw, err := publish(ctx, ns, guarded, objects, options, uris, stats, opts)
 	if err == nil {
 		if opts.Ready != nil {
 			opts.Ready(uris)
@@ -169,20 +198,13 @@ func listen(ctx context.Context, address string, opts core.DaemonOptions) (*core
 
 // publish registers the objects.  withdraw removes those that joined a group, and must be called
 // even after an error.
-func publish(ctx context.Context, objects map[string]any, options map[string]expose.Options, uris map[string]python.URI, stats *meters, opts ServeOptions) (withdraw func(context.Context) error, err error) {
-	ns, err := Locate(ctx, opts.Nodes, opts.Client)
-	if err != nil {
-		return func(context.Context) error { return nil }, err
-	}
-	// The client gets the default logger only after it has made its proxies.  They would warn of each
-	// node that restarts, which does not affect this server.
-	ns.opts.Logger = opts.logger()
+func publish(ctx context.Context, ns *Client, guarded *guard.Guard, objects map[string]any, options map[string]expose.Options, uris map[string]python.URI, stats *meters, opts ServeOptions) (withdraw func(context.Context) error, err error) {
 	leave := func(context.Context) error { return nil }
 	stopChecks, stopStats := func() {}, func() {}
 	withdraw = func(ctx context.Context) error {
 		stopChecks()
 		stopStats()
-		return errors.Join(leave(ctx), ns.Close())
+		return leave(ctx)
 	}
 	if opts.Group == nil {
 		for name, uri := range uris {
@@ -203,8 +225,8 @@ func publish(ctx context.Context, objects map[string]any, options map[string]exp
 		members[name] = m
 	}
 	var checks *readiness
-	if opts.Health != nil {
-		checks = &readiness{health: opts.Health, ns: ns, uris: uris, logger: opts.logger()}
+	if opts.Health != nil || guarded != nil {
+		checks = &readiness{health: opts.Health, guard: guarded, ns: ns, uris: uris, logger: opts.logger()}
 		checks.check(ctx) // check before joining, since a new member counts as ready until it reports
 	}
 	if opts.Group.Lease == nil && opts.TTL >= 0 {

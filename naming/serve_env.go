@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/serveenv"
-	"github.com/pyro-cluster/pyro-cluster/internal/base/text/parse"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/textfile"
 )
 
@@ -54,16 +53,9 @@ func canAdvertise(address string) bool {
 	return err == nil || parsed.Port() == ""
 }
 
-// warnOfEnv warns of unknown variables, and of a deployment that expects a guard which the program lacks.
+// warnOfEnv warns of unknown variables.
 func (o *ServeOptions) warnOfEnv() {
 	for _, name := range serveenv.Unknown() {
 		o.logger().Warn("a variable sets nothing", slog.String("variable", name), slog.Any("known", serveenv.Names()))
-	}
-	value, isSet := os.LookupEnv(serveenv.ACL)
-	isOn, err := parse.Bool(textfile.Trim(value))
-	isOffOnPurpose := err == nil && !isOn
-	if isSet && !isOffOnPurpose && o.Object.Intercept == nil {
-		o.logger().Warn("this server does not enforce the ACL: in Go that needs a guard in Object.Intercept, see docs/go-security.md",
-			slog.String(serveenv.ACL, value))
 	}
 }

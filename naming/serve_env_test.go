@@ -60,16 +60,15 @@ func TestAdvertisedPodListensOnItsAddress(t *testing.T) {
 	}
 }
 
-func TestServeWarnsOfMissingGuard(t *testing.T) {
+func TestServeWarnsOfUnknownVariables(t *testing.T) {
 	n := startNode(t, newFakeStore())
 	for _, tt := range []struct {
 		name, value string
 		warns       bool
 	}{
-		{"PCLUSTER_SERVE_ACL", "true", true},
-		{"PCLUSTER_SERVE_ACL", "", true},
+		{"PCLUSTER_SERVE_ACL", "true", false},
+		{"PCLUSTER_SERVE_ACL", "", false},
 		{"PCLUSTER_SERVE_ALC", "true", true},
-		{"PCLUSTER_SERVER_ACL", "true", true},
 		{"PCLUSTER_SERVE_ACL", "false", false},
 		{"PCLUSTER_SERVE_HTTP_PORT", "8080", false},
 		{"PCLUSTER_SERVE_CLIENT_CERT", "optional", false},

@@ -23,6 +23,9 @@ type Authentication struct {
 	Name      string `pyro:"name"`      // the user; may be empty
 	Forwarded bool   `pyro:"forwarded"` // a node has authenticated the user, and forwards its calls
 	Local     bool   `pyro:"local"`     // the user is on that node's machine
+	// Node says that a node calls on its own behalf, as it calls a callback.  The node has checked the
+	// permission of the user who has asked for these calls, so the server applies no rule to them.
+	Node bool `pyro:"node"`
 }
 
 // Authenticate verifies a token that a client has presented to the server with the given URI.

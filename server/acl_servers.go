@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/acl"
@@ -11,6 +12,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/servedcall"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/authn"
 	"github.com/pyro-cluster/pyro-cluster/naming"
+	"github.com/pyro-cluster/pyro-cluster/naming/nameserver"
 )
 
 const (
@@ -38,14 +40,22 @@ func (n *Node) callRules(ctx context.Context, args []any) (any, error) {
 	if err := n.aclKnown.Check(ctx); err != nil {
 		return nil, err
 	}
-	if _, err := n.raft.Load().RecentView(ctx, maxACLAge); err != nil {
+	view, err := n.raft.Load().RecentView(ctx, maxACLAge)
+	if err != nil {
 		return nil, &servedcall.NotRunError{Err: python.ConnectionClosedError.New("the node's ACL may be stale: %v", err)}
 	}
-	rules := []any{}
-	for _, r := range n.guard.Rules().ForObject(name, members) {
-		rules = append(rules, map[string]any{"who": r.Who, "allow": r.Allow, "deny": r.Deny})
+	// The version is read first.  If the rules change in between, the server fetches them once more.
+	version := "default"
+	if d, ok := view.Document(nameserver.RulesDocument); ok {
+		version = fmt.Sprintf("%d@%d", d.Modified, d.Time) // a cluster that is set up anew repeats revisions
 	}
-	return map[string]any{"rules": rules, "secret": n.policy.Secret != nil, "certificate": n.policy.Certificate}, nil
+	rules := []any{}
+	if len(members) > 0 { // A poll names none.
+		for _, r := range n.guard.Rules().ForObject(name, members) {
+			rules = append(rules, map[string]any{"who": r.Who, "allow": r.Allow, "deny": r.Deny})
+		}
+	}
+	return map[string]any{"rules": rules, "secret": n.policy.Secret != nil, "certificate": n.policy.Certificate, "version": version}, nil
 }
 
 func (n *Node) authenticate(ctx context.Context, args []any) (any, error) {
@@ -57,7 +67,7 @@ func (n *Node) authenticate(ctx context.Context, args []any) (any, error) {
 	if err != nil {
 		return nil, python.PyroError.New("the node that issued the token does not answer: %v", err)
 	}
-	return map[string]any{"refusal": a.Refusal, "verified": a.Verified, "name": a.Name, "forwarded": a.Forwarded, "local": a.Local}, nil
+	return map[string]any{"refusal": a.Refusal, "verified": a.Verified, "name": a.Name, "forwarded": a.Forwarded, "local": a.Local, "node": a.Node}, nil
 }
 
 func (n *Node) verifyToken(ctx context.Context, token, audience string) (a naming.Authentication, err error) {
@@ -93,4 +103,9 @@ func (n *Node) vouch(ctx context.Context) (caller string, token func(python.URI)
 	}
 	caller = authn.Encode(ctx)
 	return caller, n.vouchers.Issue(n.raft.Load().ID(), caller)
+}
+
+// ownToken returns a server token for the calls that this node makes on its own behalf.
+func (n *Node) ownToken(server python.URI) string {
+	return n.vouchers.IssueOwn(n.raft.Load().ID(), server)
 }

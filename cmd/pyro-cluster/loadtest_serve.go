@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -106,11 +107,17 @@ func (f *serveFlags) secure(s *env.Security) (err error) {
 	if err := s.Check(); err != nil || s.Cert == "" {
 		return err
 	}
-	files, err := env.TLSFiles("--tls-cert and --tls-key", certs.Options{Cert: s.Cert, Key: s.Key})
-	if err == nil {
-		f.opts.TLS = files.Server()
+	files, err := env.TLSFiles("--tls-cert and --tls-key", certs.Options{Cert: s.Cert, Key: s.Key, CA: s.CA})
+	if err != nil {
+		return err
 	}
-	return err
+	// The guard of a replica needs a client's certificate only if the nodes require one.
+	f.opts.TLS = &tls.Config{MinVersion: tls.VersionTLS12, GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
+		config := files.Config().Clone()
+		config.ClientAuth = min(config.ClientAuth, tls.VerifyClientCertIfGiven)
+		return config, nil
+	}}
+	return nil
 }
 
 func (f *serveFlags) serve(cmd *cobra.Command, nodes []string) error {

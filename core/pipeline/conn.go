@@ -91,8 +91,12 @@ func Dial(ctx context.Context, uri python.URI, opts core.ProxyOptions) (*Conn, e
 	}
 	c := &Conn{wire: wire.New(nc, limit), object: uri.Object, socket: socket}
 	_, c.secure = nc.(*tls.Conn)
+	var token string
+	if opts.ServerToken != nil {
+		token = opts.ServerToken(uri)
+	}
 	defer context.AfterFunc(ctx, func() { nc.Close() })()
-	if err := c.handshake(opts.Handshake); err != nil {
+	if err := c.handshake(opts.Handshake, token); err != nil {
 		nc.Close()
 		if ctx.Err() != nil {
 			err = context.Cause(ctx)
@@ -103,7 +107,7 @@ func Dial(ctx context.Context, uri python.URI, opts core.ProxyOptions) (*Conn, e
 }
 
 // handshake sends CONNECT and reads the answer.
-func (c *Conn) handshake(data any) error {
+func (c *Conn) handshake(data any, token string) error {
 	if data == nil {
 		data = "hello"
 	}
@@ -114,6 +118,9 @@ func (c *Conn) handshake(data any) error {
 	}
 	// Servers of this project tell their contracts only to a client that sends its abilities.
 	annotations := map[string][]byte{annotationForwarded: nil, wire.AnnotationAbilities: {wire.AbilityDrainNotices}}
+	if token != "" {
+		annotations[wire.AnnotationServerToken] = []byte(token)
+	}
 	out, err := wire.AppendMessage(nil, wire.Header{Type: wire.MsgConnect, Serializer: s.ID()}, annotations, payload)
 	if err != nil {
 		return err

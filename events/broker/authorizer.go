@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"sync/atomic"
 
@@ -42,6 +43,7 @@ const (
 	removeAction    = "remove"    // remove a durable topic, or some of its events
 	publishAction   = "publish"   // publish to a topic
 	subscribeAction = "subscribe" // get events, and everything else that a subscriber does
+	callAction      = "call"      // call a method of an object
 )
 
 // openGuard allows everything.
@@ -59,7 +61,8 @@ func (openGuard) As(ctx context.Context, _ string) context.Context {
 // authorizer checks permissions with a [Guard].
 type authorizer struct {
 	Guard
-	version atomic.Uint64 // incremented when the rules may have changed
+	ownToken func(python.URI) string // may be nil
+	version  atomic.Uint64           // incremented when the rules may have changed
 }
 
 func newAuthorizer(g Guard) *authorizer {
@@ -134,6 +137,23 @@ func (r *authorizer) mayReceive(ctx context.Context, topic string, by ...string)
 		}
 	}
 	return len(by) == 0, nil
+}
+
+// tokenFor returns the server token for the calls of a callback's method, or "".  A server that enforces the
+// ACL accepts all calls with that token.  So one of the subscribers must be allowed to serve that object or to call that
+// method, or anybody could have a node call any server.
+func (r *authorizer) tokenFor(ctx context.Context, callback python.URI, method string, by ...string) string {
+	may := func(who, action, name string) bool {
+		allowed, err := r.Allowed(r.As(ctx, who), action)
+		return err == nil && allowed(name)
+	}
+	isPermitted := len(by) == 0 || slices.ContainsFunc(by, func(who string) bool {
+		return may(who, registerAction, callback.Object) || may(who, callAction, callback.Object+"."+method)
+	})
+	if r.ownToken == nil || !isPermitted {
+		return ""
+	}
+	return r.ownToken(callback)
 }
 
 // denied returns the topics to which the caller may not publish, with the number of their events.

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/jobview"
@@ -23,6 +24,8 @@ type Options struct {
 	Proxy core.ProxyOptions
 	// Guard authorizes publishers and subscribers. Nil allows everything.
 	Guard Guard
+	// OwnToken, if not nil, returns the server token by which the node identifies itself to a callback.
+	OwnToken func(callback python.URI) string
 	// CountJobs gets the outcomes of the attempts that this broker commits. It must not block, and
 	// may be nil. Its types are internal, and package server sets it.
 	CountJobs func(outcomes.Subject, outcomes.Update)
@@ -49,6 +52,7 @@ func New(opts Options) *Broker {
 		opts.Logger = slog.New(slog.DiscardHandler)
 	}
 	h := &host{log: opts.Logger, auth: newAuthorizer(opts.Guard), started: make(chan struct{})}
+	h.auth.ownToken = opts.OwnToken
 	rand.Read(h.id[:])
 	r := newRouter(h)
 	p := newPeers(r)

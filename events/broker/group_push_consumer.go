@@ -179,14 +179,14 @@ func (c *pushConsumer) deliver(ctx context.Context, e *delivery) error {
 }
 
 func (c *pushConsumer) invoke(ctx context.Context, e *delivery) error {
-	method, args, err := c.message(e)
+	args, err := c.message(e)
 	if err != nil {
 		return err
 	}
 	c.stateMu.Lock()
 	c.running[e.Number] = time.Now()
 	c.stateMu.Unlock()
-	err = c.call(ctx, c.proxy, method, args...)
+	err = c.call(ctx, c.proxy, c.method(), args...)
 	c.stateMu.Lock()
 	defer c.stateMu.Unlock()
 	delete(c.running, e.Number)
@@ -245,17 +245,28 @@ func isRefused(err error) bool {
 	return ok && e.Attributes[protocol.CodeAttribute] != nil
 }
 
-// message returns the call for an event.
-func (c *pushConsumer) message(e *delivery) (method string, args []any, err error) {
+// eventMethod is the method of a callback that gets the events.
+const eventMethod = "event"
+
+// method returns the method of the callback that gets the events.
+func (c *pushConsumer) method() string {
+	if c.id.isOfBus() {
+		return "incoming_message"
+	}
+	return eventMethod
+}
+
+// message returns the arguments of the call that delivers an event.
+func (c *pushConsumer) message(e *delivery) (args []any, err error) {
 	if len(e.Data) == 0 {
-		return "", nil, protocol.ErrMalformed
+		return nil, protocol.ErrMalformed
 	}
 	if c.id.isOfBus() {
 		message, err := busMessage(c.topic, &e.Event)
-		return "incoming_message", []any{c.id.topic, message}, err
+		return []any{c.id.topic, message}, err
 	}
 	event, err := callbackEvent(c.id.topic, e)
-	return "event", []any{event}, err
+	return []any{event}, err
 }
 
 // callbackEvent returns an event as callbacks get it.

@@ -33,12 +33,21 @@ type fence struct {
 	isUnchecked atomic.Bool               // the latest connection has failed for a reason that may be this node's own
 	hasRaised   atomic.Bool               // a call has raised since the last checkConnection
 
+	token      func() string // returns the node's server token for the callback, or "" while no subscriber's permissions allow one
+	lacksToken atomic.Bool   // the latest connection was made without a token
+
 	uncheckedAt time.Time // the latest failure that may have been this node's own; see isExcused
 }
 
 // newProxy returns the proxy for a callback. Each of its connections carries one call at a time, and
 // each call gets an answer, so that the fence can tell where a request begins.
-func (f *fence) newProxy(uri python.URI, opts core.ProxyOptions, serializer string) *core.Proxy {
+func (f *fence) newProxy(uri python.URI, opts core.ProxyOptions, serializer string, token func() string) *core.Proxy {
+	f.token = token
+	opts.ServerToken = func(python.URI) string {
+		t := token()
+		f.lacksToken.Store(t == "")
+		return t
+	}
 	opts.Serializer = serializer
 	opts.Plain, opts.AwaitOneway = true, true
 	opts.ConnectTimeout = connectTimeout
@@ -55,6 +64,9 @@ func (f *fence) call(ctx context.Context, callback *core.Proxy, method string, a
 	err := callback.Call(ctx, method, nil, args...)
 	if resultOf(err) == callbackRaised {
 		f.hasRaised.Store(true)
+	}
+	if errors.Is(err, python.PermissionError) && f.lacksToken.Load() && f.token() != "" {
+		callback.Release() // The subscriber has got the permission meanwhile, and the next connection shows that.
 	}
 	return err
 }

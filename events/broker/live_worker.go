@@ -155,7 +155,7 @@ func (w *worker) reconnect() error {
 func (w *worker) attempt(event map[string]any) error {
 	// The call has no deadline: Python would keep running it, concurrently with the next one.
 	hangs := time.AfterFunc(callbackGracePeriod, func() { w.queue.setUnreachable(true) })
-	err := w.call(w.ctx, w.proxy, "event", event)
+	err := w.call(w.ctx, w.proxy, eventMethod, event)
 	w.checkConnection(w.ctx, w.proxy)
 	hangs.Stop()
 	if !errors.Is(err, errFenced) {

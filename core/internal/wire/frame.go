@@ -92,6 +92,7 @@ const (
 	AnnotationCancel      = "PCCN"
 	AnnotationHealthCheck = "PCHC"
 	AnnotationPushback    = "PCHB"
+	AnnotationServerToken = "PCTK"
 )
 
 // MaxSendBytes bounds what is sent: Pyro5 refuses more than 1 GiB when nobody changed its

@@ -126,19 +126,19 @@ func (l *List) Group(_ context.Context, name string) (failover.Group, error) {
 	return g, nil
 }
 
-// errNoSource is the error of Tell while no node answers the polls.
+// errNoSource is the error of Ask while no node answers the polls.
 var errNoSource = errors.New("no node answers")
 
-// Tell calls a method of Pyro.Cluster once, over the connection of the polls.  It is for reports that
-// may get lost, which must not compete with the program's other calls for a node's handshakes.
-func (l *List) Tell(ctx context.Context, method string, args ...any) error {
+// Ask calls a method of Pyro.Cluster once, over the connection of the polls.  It is for periodic calls that
+// may fail, which must not compete with the program's other calls for a node's handshakes.
+func (l *List) Ask(ctx context.Context, method string, out any, args ...any) error {
 	source := l.source.Load()
 	if source == nil {
 		return errNoSource
 	}
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	err := source.Call(ctx, method, nil, args...)
+	err := source.Call(ctx, method, out, args...)
 	_, isUnanswered := errors.AsType[*core.TransportError](err)
 	if isUnanswered {
 		l.Refresh()

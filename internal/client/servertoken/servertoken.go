@@ -23,6 +23,10 @@ import (
 // Greeting is the answer to a handshake by which a server announces that it enforces the ACL.
 const Greeting = "hello, the ACL is enforced"
 
+// GreetingRequest is the annotation of a handshake that asks for the [Greeting].  Without it, a server gives
+// its usual answer while everybody may call it, and so does one whose program has an answer of its own.
+const GreetingRequest = "PCGR"
+
 const annotation = "PCTK"
 
 var processKey = []byte(rand.Text())

@@ -51,7 +51,8 @@ func (p Policy) WithServerTokens(
 			if err != nil {
 				return nil, err
 			}
-			if !a.Verified { // the object was registered under another address of this node
+			// The object was registered under another address of this node, or is the callback of a node.
+			if !a.Forwarded {
 				return p.ValidateHandshake(ctx, handshake)
 			}
 			core.SetPrincipal(ctx, a.Name)

@@ -33,7 +33,7 @@ func (d *Definition) endpointsIn(view *fsm.View, object string) (members []endpo
 	add := func(text, token string) {
 		uri, err := python.ParseURI(text)
 		if err == nil && len(members) < maxMembers && !slices.ContainsFunc(members, func(m endpoint) bool { return m.uri == uri }) {
-			members = append(members, endpoint{uri, token})
+			members = append(members, endpoint{uri: uri, token: token, isOwn: token == "" && (uri.Object == object || uri.Object == d.Group)})
 		}
 	}
 	for _, text := range d.Members {
@@ -110,7 +110,7 @@ func (s *Service) callJoin(ctx context.Context, args []any) (any, error) {
 		return nil, leaseEnded
 	}
 	if awaitsNewServer(view, name) {
-		if s.isLeftOver(ctx, name, endpoint{uri, token}) {
+		if s.isLeftOver(ctx, name, endpoint{uri: uri, token: token}) {
 			// An error would make the server retry forever.  It learns the reason from the method
 			// "member" instead.
 			return nil, nil

@@ -90,6 +90,9 @@ func (f *fence) dialOffering(ctx context.Context, m endpoint, term uint64, offer
 	if handshake := m.kind().handshake(term, offers); handshake != nil {
 		opts.Handshake = handshake
 	}
+	if m.isOwn {
+		opts.ServerToken = f.service.opts.OwnToken
+	}
 	dials := tcpdial.NewRecorder(opts.Dial)
 	opts.Dial = dials.Dial
 	dialing, cancel := context.WithTimeout(ctx, dialTimeout)
@@ -101,6 +104,7 @@ func (f *fence) dialOffering(ctx context.Context, m endpoint, term uint64, offer
 	l := &memberConn{ctx: ctx, uri: uri, fence: f, conn: conn, inflight: make(chan job, maxInflight), ended: make(chan struct{})}
 	l.address = dials.Address()
 	l.opts = opts
+	l.opts.ServerToken = nil // A health check makes no call.
 	if handshake := m.kind().handshake(term, nil); handshake != nil {
 		l.opts.Handshake = handshake // A health check makes no offers.
 	}

@@ -41,6 +41,8 @@ type Options struct {
 	Guard Guard
 	// Caller, if not nil, encodes the client of a connection for servers of the Python package.
 	Caller func(ctx context.Context) string
+	// OwnToken, if not nil, returns the server token by which the node identifies itself to a member that has a guard.
+	OwnToken func(member python.URI) string
 	// Logger receives events of the members; nil discards them.
 	Logger *slog.Logger
 	// PrimaryTimeout is how long a primary may answer neither its call nor a health check before it is

@@ -32,9 +32,7 @@ func Names() []string { return []string{ACL, Advertise, ClientCert, HTTPPort} }
 func Unknown() (names []string) {
 	for _, entry := range os.Environ() {
 		name, _, _ := strings.Cut(entry, "=")
-		isMeantForACL := strings.HasPrefix(name, "PCLUSTER_") && strings.HasSuffix(name, "_ACL")
-		looksLikeOurs := strings.HasPrefix(name, prefix) || isMeantForACL
-		if looksLikeOurs && !slices.Contains(Names(), name) {
+		if strings.HasPrefix(name, prefix) && !slices.Contains(Names(), name) {
 			names = append(names, name)
 		}
 	}

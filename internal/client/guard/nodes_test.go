@@ -1,0 +1,97 @@
+package guard_test
+
+import (
+	"encoding/json"
+	"errors"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/naming"
+)
+
+type listener struct{ last atomic.Value }
+
+func (l *listener) Event(event map[string]any) { l.last.Store(event["msg"]) }
+
+// awaitDelivery publishes until the listener has got the message.
+func awaitDelivery(t *testing.T, events *core.Proxy, l *listener, topic, message string) {
+	t.Helper()
+	await(t, func() error {
+		if l.last.Load() == message {
+			return nil
+		}
+		return errors.Join(errors.New("no event has arrived"), events.Call(t.Context(), "publish", nil, topic, message))
+	})
+}
+
+func TestCallbacksOfGuardedServers(t *testing.T) {
+	t.Parallel()
+	const base = `rules: [{who: ann, may: all}, {who: bank, may: ["register:*", subscribe]}, {who: joe, may: [subscribe, publish]}`
+	c := startCluster(t, true, base+"]")
+	service := func(secret string) *core.Proxy {
+		return c.connect(c.routed("Pyro.EventService"), core.ProxyOptions{Handshake: secret})
+	}
+	live, durable, foreign := new(listener), new(listener), new(listener)
+	check(t, service(ann).Call(t.Context(), "create_topic", nil, "jobs"))
+	check(t, service(owner).Call(t.Context(), "subscribe", nil, "prices", c.serve("live", live, naming.ServeOptions{})))
+	check(t, service(owner).Call(t.Context(), "subscribe_durable", nil, "jobs", "workers", c.serve("durable", durable, naming.ServeOptions{})))
+	// Joe may neither serve nor call this object, so he must not reach it through a node.
+	check(t, service(joe).Call(t.Context(), "subscribe", nil, "prices", c.serve("foreign", foreign, naming.ServeOptions{})))
+
+	awaitDelivery(t, service(joe), live, "prices", "first")
+	awaitDelivery(t, service(joe), durable, "jobs", "job")
+	await(t, func() error {
+		if len(c.log.Lines("may not call:foreign.event")) == 0 {
+			return errors.New("no denial is logged")
+		}
+		return nil
+	})
+	if got := foreign.last.Load(); got != nil {
+		t.Errorf("the foreign listener has got %v", got)
+	}
+	c.setRules(base + `, {who: joe, may: "call:foreign.event"}]`)
+	awaitDelivery(t, service(joe), foreign, "prices", "second")
+}
+
+func TestCallbackOutlastsTheClosing(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, false, "")
+	l, events := new(listener), c.connect(c.routed("Pyro.EventService"), core.ProxyOptions{})
+	uri := c.serve("live", l, naming.ServeOptions{})
+	check(t, events.Call(t.Context(), "subscribe", nil, "prices", uri))
+	awaitDelivery(t, events, l, "prices", "open")
+	c.setRules(`rules: [{who: local, may: [admin, register, subscribe, publish]}]`)
+	awaitDenial(t, c.connect(uri, core.ProxyOptions{}), "event")
+	check(t, events.Call(t.Context(), "publish", nil, "prices", "closed"))
+	await(t, func() error { return map[bool]error{true: errors.New("the event is lost")}[l.last.Load() != "closed"] })
+}
+
+type counter struct{ n atomic.Int64 }
+
+func (c *counter) Add() int64       { return c.n.Add(1) }
+func (c *counter) GetState() int64  { return c.n.Load() }
+func (c *counter) SetState(n int64) { c.n.Store(n) }
+
+func TestLeaderCallsOnlyMembersOfThePermittedName(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, true, `rules: [{who: [ann, bank], may: all}, {who: joe, may: ["register:mine", "call:mine.*"]}]`)
+	object := new(counter)
+	uri := c.serve("counters", object, naming.ServeOptions{})
+	define := func(secret, name string, definition map[string]any) error {
+		definition["get"], definition["set"] = "get_state", "set_state"
+		text, err := json.Marshal(definition)
+		check(t, err)
+		return c.connect(c.routed("Pyro.Replicator"), core.ProxyOptions{Handshake: secret}).Call(t.Context(), "define", nil, name, string(text))
+	}
+	err := define(joe, "mine", map[string]any{"members": []string{uri.String()}})
+	if err == nil || !strings.Contains(err.Error(), "may not call:counters") {
+		t.Errorf("a foreign server as a member: %v", err)
+	}
+	check(t, define(ann, "counter", map[string]any{"group": "counters"}))
+	check(t, c.connect(c.routed("counter"), core.ProxyOptions{Handshake: ann}).Call(t.Context(), "add", nil))
+	if object.n.Load() != 1 {
+		t.Errorf("the counter is %d", object.n.Load())
+	}
+}

@@ -1,0 +1,95 @@
+package naming
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/errcode"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/serveenv"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/parse"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/textfile"
+	"github.com/pyro-cluster/pyro-cluster/internal/client/guard"
+)
+
+// newGuard returns the guard of a server, and puts it into opts.Daemon.  It is nil if the server has opted out.
+func newGuard(objects map[string]any, options map[string]expose.Options, opts *ServeOptions) (*guard.Guard, error) {
+	value := textfile.Trim(os.Getenv(serveenv.ACL))
+	isOn, err := parse.Bool(cmp.Or(value, "true"))
+	switch {
+	case opts.NoACL:
+		if isOn && value != "" {
+			opts.logger().Warn("this server does not enforce the ACL: the program sets NoACL, which overrides " + serveenv.ACL)
+		}
+		return nil, nil
+	case err != nil:
+		return nil, fmt.Errorf("%s is %q: %w", serveenv.ACL, value, err)
+	case !isOn:
+		return nil, nil
+	}
+	members := make(map[string][]string, len(objects))
+	for name, object := range objects {
+		servant, err := expose.Describe(object, options[name])
+		if err != nil {
+			continue // Registering the object reports that.
+		}
+		members[name] = nil
+		for _, m := range servant.Methods {
+			members[name] = append(members[name], m.Name)
+		}
+		for _, a := range servant.Attributes {
+			members[name] = append(members[name], a.Name)
+		}
+	}
+	g := guard.New(guard.Options{
+		Members: members, TLS: opts.Daemon.TLS, AlwaysIdentify: value != "",
+		Validate: opts.Daemon.ValidateHandshake, Intercepts: opts.Object.Intercept != nil, Logger: opts.logger(),
+	})
+	opts.Daemon.ValidateHandshake = g.ValidateHandshake
+	return g, nil
+}
+
+// startGuard makes a guard follow the rules of the client's nodes until stop is called.
+func (c *Client) startGuard(ctx context.Context, g *guard.Guard, d *core.Daemon) (stop func(), err error) {
+	if c.isOfStockServer(ctx) {
+		return func() {}, nil // It has no ACL.
+	}
+	return g.Start(ctx, d.URI, guard.Nodes{
+		CallRules: c.callRules,
+		Authenticate: func(ctx context.Context, token string, server python.URI) (guard.Verdict, error) {
+			verdict, err := c.Authenticate(ctx, token, server)
+			return guard.Verdict(verdict), err
+		},
+	})
+}
+
+// isOfStockServer reports whether the first address that answers has no Pyro.Cluster.  The client's own
+// proxies would retry such a refusal until their timeout.
+func (c *Client) isOfStockServer(ctx context.Context) bool {
+	for _, uri := range c.nodes.URIs(AdminID) {
+		asking, cancel := context.WithTimeout(ctx, time.Second)
+		p := core.NewProxy(uri, c.opts.Proxy)
+		err := p.Ping(asking)
+		p.Close()
+		cancel()
+		if code, isRefused := errcode.OfRefusal(err); err == nil || isRefused {
+			return code == errcode.UnknownObject
+		}
+	}
+	return false
+}
+
+// callRules returns what the nodes require of the callers of an object.  Every server asks each second, so
+// it prefers the connection on which the client polls the list of nodes.
+func (c *Client) callRules(ctx context.Context, object string, members []string) (answer guard.Answer, err error) {
+	if c.nodes.Ask(ctx, "call_rules", &answer, object, members) == nil {
+		return answer, nil
+	}
+	err = c.call(ctx, c.admin, "call_rules", &answer, object, members)
+	return answer, err
+}
