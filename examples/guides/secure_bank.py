@@ -15,4 +15,4 @@ class Bank:
 
 if __name__ == "__main__":
     logging.basicConfig(level=logging.INFO)
-    pc.serve("bank", Bank(), acl=True)
+    pc.serve("bank", Bank())

@@ -101,7 +101,7 @@ class Package:
         self._configure(site)
         options: dict[str, Any] = {}
         if site.credentials:
-            options.update(acl=True, http_port=free_port(), health=lambda: True, max_concurrency=64)
+            options.update(http_port=free_port(), health=lambda: True, max_concurrency=64)
         if self.intercepted:
             options.update(interceptors=[lambda call: contextlib.nullcontext()])
         self.server = pc.Server(name, (pc.typed(Member) if self.typed else Member)(), **options)

@@ -15,11 +15,6 @@ import (
 
 var _ = rows(
 	row{rule: 8, name: "the ACL denies writes", servers: goServers | replicated | pythonGroup, members: 1, ownNodes: true, run: func(t *testing.T, w *testbed) {
-		if w.kind.in(pythonGroup | pythonReplicated) {
-			must(t, os.WriteFile(filepath.Join(w.dir, "acl"), nil, 0o600))
-			w.stop(t, 0, syscall.SIGTERM)
-			w.start(t, 0, 1)
-		}
 		rules := filepath.Join(w.dir, "rules.yaml")
 		denied := fmt.Sprintf("[call:%s.write, call:%[1]s.read]", w.name)
 		must(t, os.WriteFile(rules, []byte("rules:\n  - who: anyone\n    may: all\n    may not: "+denied+"\n"), 0o600))

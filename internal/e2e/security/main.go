@@ -12,7 +12,6 @@ import (
 	"sync/atomic"
 	"syscall"
 
-	"github.com/pyro-cluster/pyro-cluster/acl"
 	"github.com/pyro-cluster/pyro-cluster/core/certs"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/naming"
@@ -41,28 +40,6 @@ func serve(ctx context.Context, kind, name, address string) error {
 	}
 	if file := os.Getenv("PCLUSTER_SECRET_FILE"); file != "" {
 		opts.Client.Proxy.Credentials = secretIn(file)
-	}
-	ns, err := naming.NewClient(opts.Nodes, opts.Client)
-	if err != nil {
-		return err
-	}
-	defer ns.Close()
-	guard, err := acl.Follow(ctx, ns, acl.GuardOptions{})
-	if err != nil {
-		return err
-	}
-	base, err := python.ParseURI("PYRO:" + name + "@" + address)
-	if err != nil {
-		return err
-	}
-	opts.Object.Intercept = guard.Intercept(name)
-	opts.Daemon.ValidateHandshake, err = guard.Authenticate(ctx, func(id string) python.URI {
-		uri := base
-		uri.Object = id
-		return uri
-	})
-	if err != nil {
-		return err
 	}
 	if kind == "replicated" {
 		return replica.Serve(ctx, name, new(service), replica.Options{ServeOptions: opts})

@@ -7,10 +7,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/pyro-cluster/pyro-cluster/acl"
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/certs"
-	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/spawn"
@@ -33,22 +31,6 @@ func servePyro(ctx context.Context, config serverConfig, files *certs.Files) err
 	defer claim.Close()
 	address := fmt.Sprintf("127.0.0.1:%d", port)
 
-	toNodes := naming.ClientOptions{Proxy: core.ProxyOptions{TLSSource: files.Config}}
-	names, err := naming.NewClient(config.Nodes, toNodes)
-	if err != nil {
-		return err
-	}
-	defer names.Close()
-	guard, err := acl.Follow(ctx, names, acl.GuardOptions{})
-	if err != nil {
-		return err
-	}
-	validate, err := guard.Authenticate(ctx, func(id string) python.URI {
-		return python.URI{Protocol: "PYRO", Object: id, Host: "127.0.0.1", Port: port}
-	})
-	if err != nil {
-		return err
-	}
 	observer, err := metrics.NewServer(prometheus.NewRegistry(), metrics.Options{})
 	if err != nil {
 		return err
@@ -56,10 +38,9 @@ func servePyro(ctx context.Context, config serverConfig, files *certs.Files) err
 
 	return naming.Serve(ctx, map[string]any{group: &pyroAdder{config.Index}}, naming.ServeOptions{
 		Nodes:   config.Nodes,
-		Client:  toNodes,
+		Client:  naming.ClientOptions{Proxy: core.ProxyOptions{TLSSource: files.Config}},
 		Address: address,
-		Daemon:  core.DaemonOptions{TLS: files.Server(), ValidateHandshake: validate, Observer: observer},
-		Object:  expose.Options{Intercept: guard.Intercept(group)},
+		Daemon:  core.DaemonOptions{TLS: files.Server(), Observer: observer},
 		Group:   &naming.JoinOptions{},
 		Health:  func(context.Context) error { return nil },
 		Ready:   func(map[string]python.URI) { announce(address) },

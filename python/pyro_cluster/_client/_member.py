@@ -40,8 +40,7 @@ PROBE_AFTER = 0.25
 _PROBE_INTERVAL = 1.0
 
 _CERTIFICATE_ADVICE = (
-    "give this client a certificate, or start a Python server that enforces the ACL "
-    "with PCLUSTER_SERVE_CLIENT_CERT=optional"
+    "give this client a certificate, or start a Python server with PCLUSTER_SERVE_CLIENT_CERT=optional"
 )
 
 

@@ -12,6 +12,7 @@ BLOB = "BLBI"  # the arguments stay serialized, and this names the object and th
 ABILITIES = "PCAB"  # the client belongs to this project, and so understands the annotations below
 TAKES_DRAIN_NOTICES = 8  # a flag in the first byte of ABILITIES: the client skips messages with DRAINING
 MULTIPLEXED = 16  # another flag there: the connection carries many calls at once; only a Python server accepts it
+GREETING_REQUEST = "PCGR"  # asks a server whether it enforces the ACL
 SERVER_TOKEN = "PCTK"  # identifies the client to a server that enforces the ACL
 CONTRACTS = "PCCT"  # the contracts and the time limits of the object's methods
 FORWARDED = "PCFW"  # the server forwards the calls to another one

@@ -16,7 +16,7 @@ from .._codec._wire import MAX_HANDSHAKE_BYTES
 from .._interceptor import Interceptor
 from .._state._replica_state import MAX_TABLE_BYTES
 from .._state._storing._allowlist import Allowed
-from . import _serve, _variables
+from . import _serve
 from ._capacity import MAX_ABANDONED
 from ._daemon import MAX_CONNECTIONS
 from ._dispatch import MAX_ONEWAY
@@ -57,7 +57,6 @@ class Server:
         ```
     """
 
-    @_variables.with_default_acl
     def __init__(
         self,
         name: str,
@@ -74,7 +73,7 @@ class Server:
         allow: Iterable[Allowed] = (),
         new_contract: bool = False,
         tls: ssl.SSLContext | None = None,
-        acl: bool = False,
+        acl: bool | None = None,
         max_concurrency: int | None = None,
         max_connections: int = MAX_CONNECTIONS,
         max_request_bytes: int | None = None,

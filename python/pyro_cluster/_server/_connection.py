@@ -41,7 +41,6 @@ class Connection(socketutil.SocketConnection):  # type: ignore[misc]
         self.is_ours = False  # False for a stock proxy, which may forward annotations that it does not know
         self.unread = b""  # received bytes that are not parsed yet
         self.credentials: object = None  # the result of validating the handshake
-        self.has_unchecked_token = False  # whether the nodes had no secrets with which to check the client's token
         self.snapshot: Iterator[bytes] = iter(())  # the frames that a leader has yet to fetch from a replica
         self.packs = False  # whether the handshake has allowed packed messages
         self.idle_since: float | None = time.monotonic()  # None during a request

@@ -8,7 +8,7 @@ import math
 import os
 import time
 from collections.abc import Callable, Coroutine, Generator
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 
 from Pyro5.callcontext import current_context
 
@@ -27,6 +27,8 @@ class Identity(NamedTuple):
     local: bool = False
     token: bool = False
     certificate: bool = False
+    is_node: bool = False  # A node calls on its own behalf, and has checked the permission of whoever asked for that.
+    unchecked: Literal["secret", "voucher"] | None = None  # the kind of a token that nobody has verified
 
 
 class CallInfo:
@@ -35,8 +37,8 @@ class CallInfo:
     You get one from `current_call`, and do not construct it yourself.
 
     Attributes:
-        caller: The authenticated user, or None if there is none. In a group without `acl=True`, it is the name in the
-            certificate of the client or the router.
+        caller: The authenticated user, or None if there is none. With `acl=False`, it is the name in the certificate of
+            the client or the router.
     """
 
     # With __weakref__, a library can keep data for as long as one attempt of a call runs.

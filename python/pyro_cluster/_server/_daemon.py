@@ -325,10 +325,13 @@ class Daemon:
                     raise self._refusal_when_full()
                 self._connections.add(connection)
             meta = self._dispatcher.metadata(hello["object"])
+            greeting = "hello"
             if guard := self._dispatcher.guard:
+                if guard.identifies or _annotations.GREETING_REQUEST in request.annotations:
+                    greeting = GREETING
                 token = bytes(request.annotations.get(_annotations.SERVER_TOKEN, b""))
                 connection.identity = guard.authenticate(connection, hello["object"], token)
-            payload = serializer.dumps({"handshake": GREETING if guard else "hello", "meta": meta})
+            payload = serializer.dumps({"handshake": greeting, "meta": meta})
         except Exception as error:  # noqa: BLE001 - the client gets the reason
             if request.serializer_id not in serializers.serializers_by_id:
                 request.serializer_id = serializers.MarshalSerializer.serializer_id
@@ -393,9 +396,9 @@ class Daemon:
         self._activity.begin()
         try:
             objection = self._read_request(connection, request)
-            if connection.has_unchecked_token and (guard := self._dispatcher.guard) and guard.requires_secret():
+            if (guard := self._dispatcher.guard) and guard.must_reconnect(connection.identity):
                 # The cluster was closed after the handshake. On this connection a valid user would stay denied.
-                reason = errors.ConnectionClosedError("the cluster now requires a secret: connect again")
+                reason = errors.ConnectionClosedError("the cluster now restricts calls: connect again")
                 self._refuse(connection, request, reason)
                 return False
             if objection is not None:

@@ -9,6 +9,7 @@ import logging
 import re
 import ssl
 import threading
+import time
 from collections.abc import Iterable
 from typing import Any
 
@@ -25,14 +26,23 @@ log = logging.getLogger("pyro_cluster.serve")
 GREETING = "hello, the ACL is enforced"
 """The answer to a handshake, by which the nodes know a guarded server."""
 
+_NO_CLIENT_CA = (
+    "the nodes require a client certificate, and this server cannot ask its clients for one: set PCLUSTER_TLS_CERT, "
+    "_KEY and _CA, pass a context that verifies clients as tls=, or turn the guard off with acl=False or "
+    "PCLUSTER_SERVE_ACL=false"
+)
+
 _ADMIN = "Pyro.Cluster"
 _POLL_INTERVAL = 1.0
+_LOG_INTERVAL = 1.0  # between two denials in the log
 _TIMEOUT = 2.0
 _ATTEMPT_TIMEOUT = 0.9  # leaves time for another node
 # The timeout for verifying a known client again. It must be shorter than the client's connect timeout.
 _RESUME_TIMEOUT = 0.25
 _MAX_CALLERS = 10_000
 _MAX_USER_TOKEN = 512  # The nodes refuse a longer one.
+_NOBODY = Identity(None)
+_OUTLINE = "version", "secret", "certificate"
 
 
 class _Policy:
@@ -41,6 +51,12 @@ class _Policy:
     def __init__(self, answer: dict[str, Any], members: list[str]) -> None:
         self.answer, self._members = answer, members
         self.denials = functools.lru_cache(_MAX_CALLERS)(self._denials)
+        self.is_open = not any(rule["deny"] for rule in answer["rules"]) and not any(self.denials(_NOBODY).values())
+        """Whether everybody may call everything."""
+
+    def is_same_as(self, answer: dict[str, Any]) -> bool:
+        """Report whether another answer has the same version of the rules. Nodes of 0.10 name none."""
+        return "version" in answer and all(answer[key] == self.answer.get(key) for key in _OUTLINE)
 
     def missing_credential(self, caller: Identity) -> str | None:
         """Return why the nodes would not admit the caller."""
@@ -54,6 +70,8 @@ class _Policy:
         """Return, for each member of the object, why the caller may not use it."""
         if reason := self.missing_credential(caller):
             return dict.fromkeys(self._members, reason)
+        if caller.is_node:
+            return dict.fromkeys(self._members)
         rules = [rule for rule in self.answer["rules"] if any(_matches(who, caller) for who in rule["who"])]
         denials: dict[str, str | None] = dict.fromkeys(self._members, "no rule allows it")
         for rule in rules:
@@ -75,34 +93,66 @@ class Guard:
     location: str
     """The server's published address, to which tokens are bound."""
 
-    def __init__(self, client: Client, name: str, members: Iterable[str], is_client_cert_optional: bool) -> None:
+    def __init__(
+        self,
+        client: Client,
+        name: str,
+        members: Iterable[str],
+        *,
+        always_identifies: bool,
+        can_check_certificates: bool,
+        is_client_cert_optional: bool,
+    ) -> None:
         self._client, self._name, self._members = client, name, sorted(members)
+        self._always_identifies, self._can_check_certificates = always_identifies, can_check_certificates
         self._is_client_cert_optional = is_client_cert_optional
         self._closed = self._outage = False
+        self._next_log = 0.0
         self._lock = threading.Lock()
         self._verified: dict[str, dict[str, Any]] = {}  # verified tokens by resumption key, the oldest first
         self._policy = _Policy(run(client.read("call_rules", name, self._members, obj=_ADMIN)), self._members)
+        if self.problem:
+            raise ValueError(self.problem)
         REACTOR.call_later(_POLL_INTERVAL, self._poll)
 
     def close(self) -> None:
         self._closed = True
         REACTOR.cancel(self._poll)
 
-    def requires_secret(self) -> bool:
-        return bool(self._policy.answer["secret"])
+    @property
+    def problem(self) -> str:
+        """Why the server cannot admit the callers that the nodes admit. It is usually empty."""
+        return _NO_CLIENT_CA if self._policy.answer["certificate"] and not self._can_check_certificates else ""
+
+    @property
+    def identifies(self) -> bool:
+        """Whether it matters who a caller is. If not, a call never needs the nodes."""
+        return self._always_identifies or not self._policy.is_open
+
+    def must_reconnect(self, caller: Identity) -> bool:
+        """Report whether the caller's token was not needed at its handshake, but is now."""
+        if caller.unchecked is None:
+            return False
+        return bool(self._policy.answer["secret"]) if caller.unchecked == "secret" else not self._policy.is_open
 
     def allows(self, caller: Identity, member: str) -> bool:
-        return not self._policy.denials(caller)[member]
+        policy = self._policy
+        return policy.is_open or not (policy.denials(caller)[member] or self.must_reconnect(caller))
 
     def check(self, caller: Identity, member: str) -> None:
-        if reason := self._policy.denials(caller)[member]:
+        policy = self._policy
+        if not policy.is_open and (reason := policy.denials(caller)[member]):
             who = caller.name or "a caller without a name"
-            raise PermissionError(f"{who} may not call:{self._name}.{member} ({reason})")
+            denial = PermissionError(f"{who} may not call:{self._name}.{member} ({reason})")
+            if time.monotonic() >= self._next_log:  # A stranger must not be able to fill the log.
+                self._next_log = time.monotonic() + _LOG_INTERVAL
+                log.warning("%s: a call was denied: %r", self._name, str(denial))
+            raise denial
 
     def denial_of_all(self, caller: Identity) -> PermissionError | None:
         """Return an error if the caller may use no member at all."""
         reasons = self._policy.denials(caller).values()
-        if not all(reasons):
+        if self._policy.is_open or not all(reasons):
             return None
         who = caller.name or "a caller without a name"
         reason = next(iter(reasons), "it has no methods")
@@ -126,19 +176,28 @@ class Guard:
         certificate = connection.getpeercert() or {}
         local = _is_local(connection.peer[0], connection.sock.getsockname()[0])
         name = connection.identity.name or _alternative_name(certificate)
+        key, _, token = annotation.decode(errors="replace").partition(" ")
+        caller = Identity(name, local, certificate=bool(certificate))
         if not annotation:
-            return Identity(name, local, certificate=bool(certificate))
-        answer = self._verify(annotation.decode(), f"PYRO:{target}@{self.location}")
+            return caller
+        if not self._policy.answer["secret"]:
+            if _is_user_token(token):
+                return caller._replace(unchecked="secret")
+            if not self.identifies:
+                return caller._replace(name=None, unchecked="voucher")  # The certificate is that of a node.
+
+        answer = self._verify(key, token, f"PYRO:{target}@{self.location}")
         if answer["forwarded"]:
             return Identity(answer["name"] or None, answer["local"], token=True, certificate=True)
-        connection.has_unchecked_token = not answer["verified"] and annotation.partition(b" ")[2].startswith(b"p1:")
-        return Identity(answer["name"] or name, local, token=answer["verified"], certificate=bool(certificate))
+        if answer.get("node"):
+            return Identity(name, local, token=True, certificate=True, is_node=True)
+        if answer["verified"]:
+            return caller._replace(name=answer["name"] or name, token=True)
+        return caller._replace(unchecked="secret" if _is_user_token(token) else None)  # That node has no secrets yet.
 
-    def _verify(self, annotation: str, audience: str) -> dict[str, Any]:
-        key, _, token = annotation.partition(" ")
+    def _verify(self, key: str, token: str, audience: str) -> dict[str, Any]:
         known = self._verified.get(key)
-        is_user_token = token.startswith("p1:") and len(token) <= _MAX_USER_TOKEN and token.isprintable()
-        if known and not known["forwarded"] and not is_user_token:
+        if known and not (known["forwarded"] or known.get("node") or _is_user_token(token)):
             # A failure to verify counts as an outage below, so a user must not be able to cause one, as it could with
             # a token that names an absent node as its issuer.
             known = None
@@ -165,16 +224,23 @@ class Guard:
 
     def _poll(self) -> None:
         try:
-            answer = self._ask("call_rules", self._name, self._members)
-            if answer != self._policy.answer:
-                self._policy = _Policy(answer, self._members)
+            if not self._policy.is_same_as(self._ask("call_rules", "", [])):  # The nodes evaluate no rule for this.
+                answer = self._ask("call_rules", self._name, self._members)
+                if answer != self._policy.answer:
+                    self._policy = _Policy(answer, self._members)
             self._outage = False
         except Exception as error:  # noqa: BLE001 - whatever it was, the next round tries again
             if not self._outage and not self._closed:
-                log.warning("%s: cannot fetch the ACL; the previous one stays in force: %s", self._name, error)
+                level = logging.DEBUG if self._policy.is_open else logging.WARNING
+                log.log(level, "%s: cannot fetch the ACL; the previous one stays in force: %s", self._name, error)
             self._outage = True
         if not self._closed:
             REACTOR.call_later(_POLL_INTERVAL, self._poll)
+
+
+def _is_user_token(token: str) -> bool:
+    """Report whether a token has the form that any node accepts or refuses by itself."""
+    return token.startswith("p1:") and len(token.encode()) <= _MAX_USER_TOKEN and token.isprintable()
 
 
 def _is_local(source: str, dialed: str) -> bool:

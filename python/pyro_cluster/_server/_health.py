@@ -14,6 +14,7 @@ from collections.abc import Callable
 import Pyro5.errors
 
 from .._io._runtime import run
+from ._guard import Guard
 from ._registration import GroupMember, Standing
 from ._runner import Runner
 
@@ -81,17 +82,21 @@ def _bounded(function: Callable[[], object]) -> object:
 
 
 class CheckedMember:
-    """The role of a group's member that has a health check."""
+    """The role of a group's member, which is unready while its health check or its guard has a problem."""
 
-    def __init__(self, member: GroupMember, health: Health) -> None:
-        self._member, self._health = member, health
+    def __init__(self, member: GroupMember, health: Health | None, guard: Guard | None) -> None:
+        self._member, self._health, self._guard = member, health, guard
+        self._may_be_listed_unready = False
 
     def join(self, lease: str) -> None:
         self._member.join(lease)
-        self._report(self._health.problem)
+        if (problem := self._problem()) is not None:
+            self._report(problem)
 
     def check(self) -> Standing:
-        problem = self._health.problem
+        problem = self._problem()
+        if problem is None:
+            return self._member.check()
         standing = self._report(problem)
         may_be_member = standing is None or standing.member
         if problem and may_be_member:
@@ -104,12 +109,23 @@ class CheckedMember:
     def leave(self, timeout: float) -> None:
         self._member.leave(timeout)
 
+    def _problem(self) -> str | None:
+        """Return what to report, which is empty for a ready member. None means that there is nothing to report."""
+        if self._guard and self._guard.problem:
+            return self._guard.problem[:_MAX_REASON]
+        if self._health:
+            return self._health.problem
+        return "" if self._may_be_listed_unready else None
+
     def _report(self, problem: str) -> Standing | None:
         """Return what the nodes answer, or None if they do not take the report."""
         member = self._member
+        self._may_be_listed_unready = True
         report = member.client.read("report", member.name, member.uri, {"unready": problem}, timeout=_REPORT_TIMEOUT)
         try:
-            return member.standing_of(run(report))
+            answer = run(report)
+            self._may_be_listed_unready = bool(problem)
+            return member.standing_of(answer)
         except Pyro5.errors.PyroError as error:
             log.debug("%s: cannot report the health: %s", member.name, error)
         return None

@@ -78,7 +78,7 @@ class Iterators:
         if (entry := self._open.get(streamId)) is None:
             raise errors.PyroError("item stream terminated")
         step, call = CURRENT.get(), entry.context[CURRENT]
-        if self._guard and step.caller != call.caller:
+        if step.caller != call.caller and self._guard and self._guard.identifies:
             raise PermissionError("the iterator belongs to another caller")
         entry.reader, entry.lingers_until = current_context.client, math.inf
         current_context.client.latest_iterator = streamId

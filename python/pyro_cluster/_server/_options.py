@@ -36,7 +36,7 @@ class Options:
     allow: Iterable[Allowed]
     new_contract: bool
     tls: ssl.SSLContext | None
-    acl: bool
+    acl: bool | None
     max_concurrency: int | None
     max_connections: int
     max_request_bytes: int | None
@@ -58,6 +58,7 @@ class Options:
 
     def __post_init__(self) -> None:
         self._check_types()
+        self._choose_acl()
         self._choose_http_port()
         self._choose_client_cert()
         self._check_numbers()
@@ -73,15 +74,23 @@ class Options:
     def is_client_cert_optional(self) -> bool:
         return self.client_cert == "optional" and not self.replicated  # Only nodes call a replica, and they have one.
 
+    @property
+    def has_guard(self) -> bool:
+        return not self.replicated if self.acl is None else self.acl  # The nodes check the calls of a replica.
+
+    def _choose_acl(self) -> None:
+        if self.acl is None:
+            object.__setattr__(self, "acl", _variables.acl())
+
     def _choose_client_cert(self) -> None:
         source, value = "client_cert", self.client_cert
         if value is None:
             source, value = _variables.CLIENT_CERT, _variables.client_cert()
         if value not in ("required", "optional"):
             raise ValueError(f"{source} is {value!r}: want required or optional")
-        if value == "optional" and not (self.acl or self.replicated):
+        if value == "optional" and not (self.has_guard or self.replicated):
             raise ValueError(
-                f"{source} is 'optional', which needs acl=True or {_variables.ACL}=true: "
+                f"{source} is 'optional', which does not go with acl=False or {_variables.ACL}=false: "
                 "nothing else would check a client without a certificate"
             )
         object.__setattr__(self, "client_cert", value)
@@ -96,7 +105,7 @@ class Options:
             raise TypeError(
                 "tls must be a server's context, such as ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)"
             )
-        if not isinstance(self.acl, bool):
+        if not isinstance(self.acl, bool | None):
             raise TypeError(f"acl is {self.acl!r}: want True or False, and set the rules with `pyro-cluster acl set`")
         if not isinstance(self.cancel_abandoned, bool):
             raise TypeError(f"cancel_abandoned is {self.cancel_abandoned!r}: want True or False")

@@ -53,7 +53,6 @@ _STOP_MARGIN = 30.0  # seconds that close() waits beyond drain_timeout, for the 
 _SERVING = contextvars.ContextVar["Server"]("pyro_cluster.server")  # each call has a context of its own
 
 
-@_variables.with_default_acl
 def serve(
     name: str,
     obj: object,
@@ -69,7 +68,7 @@ def serve(
     allow: Iterable[Allowed] = (),
     new_contract: bool = False,
     tls: ssl.SSLContext | None = None,
-    acl: bool = False,
+    acl: bool | None = None,
     max_concurrency: int | None = None,
     max_connections: int = MAX_CONNECTIONS,
     max_request_bytes: int | None = None,
@@ -124,8 +123,10 @@ def serve(
             such a server is refused, unless `PCLUSTER_NEW_CONTRACT=1` is set. This excludes `replicated`.
         tls: A server-side context to listen with. By default it is made from the `PCLUSTER_TLS_*` files, or from
             Pyro5's `PYRO_SSL` settings. Without any, the server listens in plain text.
-        acl: Whether the server enforces the `call:` rules of the cluster's ACL. If you leave it out,
-            `PCLUSTER_SERVE_ACL` decides. By default a member of a group serves everybody who can connect to it.
+        acl: By default the server admits only the callers that the nodes would admit, and enforces the `call:` rules of
+            the cluster's ACL. With False it serves everybody who can connect to it. With True it also asks the nodes
+            who a caller is while everybody may call everything, so that a call through a node has a `caller` then too.
+            If you leave it out, `PCLUSTER_SERVE_ACL` can set it.
         max_concurrency: The number of calls that run at a time. Further calls go to other members or wait, and are
             refused if they would miss their deadline. It does not cover streams: the body of a generator runs beside
             other calls, even with a limit of 1. To limit streams, use `max_concurrency_of`. By default there is no
@@ -161,8 +162,8 @@ def serve(
             `docs/state-reference.md#overriding-a-refusal`. It overrides neither `allow` nor `state_version`. By
             default it names no class. This needs `replicated`.
         client_cert: With `"optional"`, a server with TLS also admits a client without a certificate, if the nodes
-            would. That needs `acl`, and changes nothing for a replicated object, which only the nodes call. The
-            default is `PCLUSTER_SERVE_CLIENT_CERT`, and then `"required"`.
+            would. That excludes `acl=False`, and changes nothing for a replicated object, which only the nodes call.
+            The default is `PCLUSTER_SERVE_CLIENT_CERT`, and then `"required"`.
         member: This server's id in its group. A server that restarts with the same id keeps its keys in `by_key`, and
             replaces its predecessor at once. Each live server needs its own id. By default the id is the server's URI.
             This excludes `replicated`.
@@ -238,7 +239,6 @@ class Server:
 
     uri: str
 
-    @_variables.with_default_acl
     def __init__(
         self,
         name: str,
@@ -255,7 +255,7 @@ class Server:
         allow: Iterable[Allowed] = (),
         new_contract: bool = False,
         tls: ssl.SSLContext | None = None,
-        acl: bool = False,
+        acl: bool | None = None,
         max_concurrency: int | None = None,
         max_connections: int = MAX_CONNECTIONS,
         max_request_bytes: int | None = None,
@@ -320,7 +320,8 @@ class Server:
         Raises:
             RuntimeError: The server was started before, uWSGI is about to fork this process, or `multiprocessing` is
                 importing a program that lacks the `__main__` guard.
-            ValueError: `advertise`, the address of the nodes or a TLS setting is invalid.
+            ValueError: `advertise`, the address of the nodes or a TLS setting is invalid, or the nodes require a client
+                certificate for which the server cannot ask.
             CommunicationError: No node answered in time, or the nodes refused the credentials.
             NamingError: The nodes refused the server, for example because the group has other contracts.
             PermissionError: The ACL does not let this server join.
@@ -336,8 +337,7 @@ class Server:
         check_thread_may_start(f"the server of {self.name!r}")
         notice_fork()
         options = self._options
-        is_guarded = options.acl or options.replicated  # The nodes check the calls of a replicated object.
-        _variables.warn_of_mistakes(self.name, is_guarded)
+        _variables.warn_of_mistakes(self.name, options.has_guard or options.replicated)
         with contextlib.ExitStack() as stack:
             guard_forks(self, keep_handler=True)  # released programs may rely on their handler in a child
             stack.callback(unguard_forks, self)
@@ -352,10 +352,9 @@ class Server:
             config = cluster._client.config
             stack.enter_context(warn_of_redefinition(self.name, config.nodes, type(self._object)))
             address = choose_address(options.host, options.advertise, config.nodes)
-            guard = None
-            if options.acl:
-                members = [*self._interface.methods, *self._interface.properties]
-                guard = Guard(cluster._client, self.name, members, options.is_client_cert_optional)
+            tls = choose_tls(self.name, options.tls, config, options.is_client_cert_optional)
+            guard = self._guard(cluster, tls()) if options.has_guard else None
+            if guard:
                 stack.callback(guard.close)
             dispatcher = self._dispatcher(guard)
             stack.enter_context(GAUGES.covering(dispatcher))
@@ -369,7 +368,7 @@ class Server:
                 max_request_bytes=MAX_HANDSHAKE_BYTES if options.replicated else options.max_request_bytes,
                 max_handshake_bytes=options.max_handshake_bytes,
                 contracts=announce(type(self._object)),
-                tls=choose_tls(self.name, options.tls, config, options.is_client_cert_optional),
+                tls=tls,
                 validate=self._replica.admit if self._replica else lambda _: None,
                 on_loop=self._on_loop(dispatcher),
             )
@@ -385,9 +384,8 @@ class Server:
                 health.start()
             if guard:
                 guard.location = address.location(daemon.port)
-            membership = Membership(
-                self.name, self._role(cluster, health), lambda: cluster.lease(ttl=options.ttl), interval, self.ready
-            )
+            role = self._role(cluster, health, guard)
+            membership = Membership(self.name, role, lambda: cluster.lease(ttl=options.ttl), interval, self.ready)
             stack.callback(membership.release)
             if options.http_port is not None:
                 probed = Probed(self.name, lambda: membership.problem)
@@ -419,6 +417,18 @@ class Server:
 
     def __exit__(self, *exc_info: object) -> None:
         self.close()
+
+    def _guard(self, cluster: Cluster, tls: ssl.SSLContext | None) -> Guard:
+        options = self._options
+        return Guard(
+            cluster._client,
+            self.name,
+            [*self._interface.methods, *self._interface.properties],
+            always_identifies=options.acl is True,
+            # The nodes check the certificates of a replicated object's clients.
+            can_check_certificates=options.replicated or (tls is not None and tls.verify_mode != ssl.CERT_NONE),
+            is_client_cert_optional=options.is_client_cert_optional,
+        )
 
     def _dispatcher(self, guard: Guard | None = None, new: Callable[..., Dispatcher] = Dispatcher) -> Dispatcher:
         replica = self._replica
@@ -456,7 +466,7 @@ class Server:
         _SERVING.set(self)  # _as_own_method would do the same, at the cost of another layer in each call.
         return self._runner.run(operation, self._object)
 
-    def _role(self, cluster: Cluster, health: _health.Health | None) -> Role:
+    def _role(self, cluster: Cluster, health: _health.Health | None, guard: Guard | None) -> Role:
         if self._replica is not None:
             role = ReplicaMember(cluster._client, self.name, self.uri, self._replica.new_token)
             self._replica.may_publish = role.may_publish
@@ -466,7 +476,7 @@ class Server:
         }
         zone, weight, id = self._options.zone or "", self._options.weight, self._options.member
         member = GroupMember(cluster._client, self.name, self.uri, contract, self._new_contract, zone, weight, id)
-        return _health.CheckedMember(member, health) if health else member
+        return _health.CheckedMember(member, health, guard)
 
     def _drain(self, membership: Membership, daemon: Daemon) -> None:
         deadline = time.monotonic() + self._options.drain_timeout

@@ -3,19 +3,13 @@
 from __future__ import annotations
 
 import contextlib
-import functools
 import logging
 import os
-from collections.abc import Callable
-from typing import Any, TypeVar, cast
 
 from .._settings._config import boolean_variable
 from .._settings._credentials import trim
-from .._settings._mistakes import mistake_in, resembles
 
 log = logging.getLogger("pyro_cluster.serve")
-
-F = TypeVar("F", bound=Callable[..., None])
 
 ACL = "PCLUSTER_SERVE_ACL"
 ADVERTISE = "PCLUSTER_SERVE_ADVERTISE"
@@ -43,35 +37,19 @@ def http_port() -> int | None:
     return int(value) or None
 
 
-def with_default_acl(function: F) -> F:
-    """Pass ``acl`` from its variable, unless the caller passes it.
-
-    The released default is False, so the function itself cannot tell whether the argument was left out.
-    """
-
-    @functools.wraps(function)
-    def with_default(*args: Any, **options: Any) -> None:
-        if "acl" not in options:
-            options["acl"] = boolean_variable(ACL)
-        function(*args, **options)
-
-    return cast(F, with_default)
+def acl() -> bool | None:
+    return boolean_variable(ACL) if _value(ACL) else None
 
 
 def warn_of_mistakes(server: str, is_guarded: bool) -> None:
-    """Warn of unknown variables, and of a server that enforces no ACL although somebody seems to have asked for it."""
-    reason = None if is_guarded else _why_acl_is_off()
-    if reason:
-        log.warning("%s: this server does not enforce the ACL: %s", server, reason)
-    for name in sorted(os.environ):
-        is_unknown = name.startswith("PCLUSTER_SERVE_") and name not in _ALL
-        was_reported = reason is not None and resembles(name, ACL)
-        if is_unknown and not was_reported:
-            log.warning("%s: %s sets nothing: a server reads %s", server, name, ", ".join(_ALL))
-
-
-def _why_acl_is_off() -> str | None:
+    """Warn of unknown variables, and of a program that overrides its deployment's wish for a guard."""
     with contextlib.suppress(ValueError):  # A bad value is no error if the program passes the argument.
-        if boolean_variable(ACL):
-            return f"the program passes acl=False, which overrides {ACL}"
-    return mistake_in(ACL)
+        if not is_guarded and acl():
+            log.warning(
+                "%s: this server does not enforce the ACL: the program passes acl=False, which overrides %s",
+                server,
+                ACL,
+            )
+    for name in sorted(os.environ):
+        if name.startswith("PCLUSTER_SERVE_") and name not in _ALL:
+            log.warning("%s: %s sets nothing: a server reads %s", server, name, ", ".join(_ALL))

@@ -13,10 +13,10 @@ TLS_CA = "PCLUSTER_TLS_CA"
 _MIN_SIMILARITY = 0.9
 
 
-def resembles(name: str, variable: str) -> bool:
-    """Report whether a name is the variable with a typo, with a suffix such as _FILE, or without SERVE_."""
+def _resembles(name: str, variable: str) -> bool:
+    """Report whether a name is the variable with a typo, or with a suffix such as _FILE."""
     name = name.upper()
-    if name.startswith(variable) or name == variable.replace("SERVE_", ""):
+    if name.startswith(variable):
         return True
     matcher = difflib.SequenceMatcher(None, name, variable)
     return matcher.quick_ratio() >= _MIN_SIMILARITY and matcher.ratio() >= _MIN_SIMILARITY
@@ -27,6 +27,6 @@ def mistake_in(variable: str) -> str | None:
     if variable in os.environ:
         return None if trim(os.environ[variable]) else f"{variable} is empty"
     for name in sorted(os.environ):
-        if resembles(name, variable):
+        if _resembles(name, variable):
             return f"{name} sets nothing: did you mean {variable}?"
     return None

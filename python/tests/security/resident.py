@@ -26,7 +26,7 @@ def serve(kind: str, name: str, address: str) -> None:
         daemon.register(Pyro5.api.expose(Service), name)
         daemon.requestLoop()
     else:
-        pc.serve(name, Service(), host=host, port=int(port), acl=kind == "group", replicated=kind == "replicated")
+        pc.serve(name, Service(), host=host, port=int(port), replicated=kind == "replicated")
 
 
 def answer(call: Callable[[str, str], str]) -> None:

@@ -74,9 +74,11 @@ def closed_cluster(path, size):
 
 @contextlib.contextmanager
 def serving(nodes, name, obj=None, **options):
+    if options.get("replicated"):
+        options.setdefault("acl", True)  # Otherwise only the nodes check its calls.
     with (
         pc.connect(nodes.address, secret=SHOP, timeout=60) as cluster,
-        pc.Server(name, obj or Shop(), cluster=cluster, host="127.0.0.1", **{"acl": True} | options) as server,
+        pc.Server(name, obj or Shop(), cluster=cluster, host="127.0.0.1", **options) as server,
     ):
         assert server.ready.wait(60)
         yield server

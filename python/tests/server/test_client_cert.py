@@ -8,6 +8,7 @@ import subprocess
 import pyro_cluster as pc
 import pytest
 from pyro_cluster.testing import LocalCluster
+from waiting import wait_until
 
 JOE, BANK = "joe:" + "j" * 16, "bank:" + "b" * 16
 
@@ -37,12 +38,11 @@ def secure_nodes(monkeypatch, path, *flags):
             "TLS_CERT": "pki/n1.pem",
             "TLS_KEY": "pki/n1.key",
             "SECRET_FILE": "secrets",
-            "SERVE_ACL": "true",
             "SERVE_CLIENT_CERT": "optional",
         }
         for name, value in variables.items():
             monkeypatch.setenv(f"PCLUSTER_{name}", value)
-        yield
+        yield nodes
 
 
 def call_without_certificate(target, secret):
@@ -83,14 +83,42 @@ def test_a_certificate_is_required_if_the_nodes_require_it(monkeypatch, tmp_path
             call_without_certificate(server.uri, JOE)
 
 
-@pytest.mark.parametrize(("value", "problem"), [("optional", "needs acl=True"), ("none", "want required or optional")])
+def test_a_server_that_cannot_ask_for_a_required_certificate(monkeypatch, tmp_path):
+    config = tmp_path / "node.yaml"
+    config.write_text("log-level: info")
+    with secure_nodes(monkeypatch, tmp_path, "--config", str(config)) as nodes:
+        outgoing = ssl.create_default_context(cafile="pki/ca.pem")
+        outgoing.load_cert_chain("pki/n1.pem", "pki/n1.key")
+        for name in "CA", "CERT", "KEY":
+            monkeypatch.delenv(f"PCLUSTER_TLS_{name}")
+        monkeypatch.delenv("PCLUSTER_SERVE_CLIENT_CERT")
+        one_sided = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        one_sided.load_cert_chain("pki/n1.pem", "pki/n1.key")
+
+        with pc.connect(tls=outgoing) as cluster:
+            with pc.Server("early", Bank(), cluster=cluster, tls=one_sided, ttl=3, drain_timeout=0):
+                config.write_text("tls-client-ca: pki/ca.pem")
+                nodes.kill(0)
+                nodes.start(0)
+                wait_until(lambda: "require a client certificate" in cluster.members("early")[0].reason)
+
+            for tls in None, one_sided:
+                with pytest.raises(ValueError, match=r"require a client certificate.*acl=False"):
+                    pc.Server("late", Bank(), cluster=cluster, tls=tls).start()
+            with pc.Server("opted-out", Bank(), cluster=cluster, tls=one_sided, acl=False, drain_timeout=0):
+                assert cluster.proxy("opted-out").who() is None
+
+
+@pytest.mark.parametrize(
+    ("value", "problem"), [("optional", "not go with acl=False"), ("none", "want required or optional")]
+)
 def test_bad_settings(monkeypatch, value, problem):
     with pytest.raises(ValueError, match=f"client_cert is '{value}'.*{problem}"):
-        pc.Server("bank", Bank(), client_cert=value)
+        pc.Server("bank", Bank(), client_cert=value, acl=False)
     monkeypatch.setenv("PCLUSTER_SERVE_CLIENT_CERT", value)
     with pytest.raises(ValueError, match=f"PCLUSTER_SERVE_CLIENT_CERT is '{value}'.*{problem}"):
-        pc.Server("bank", Bank())
-    pc.Server("bank", Bank(), client_cert="required")
+        pc.Server("bank", Bank(), acl=False)
+    pc.Server("bank", Bank(), client_cert="required", acl=False)
 
 
 def test_replica_needs_no_acl_for_the_variable(monkeypatch):

@@ -123,11 +123,8 @@ def test_a_bad_value_names_its_variable(server, monkeypatch, name, value):
 @pytest.mark.parametrize(
     ("name", "value", "warning"),
     [
-        ("SERVE_ACL", "", "PCLUSTER_SERVE_ACL is empty"),
+        ("SERVE_ACL", "", None),
         ("SERVE_ACL", "true", "the program passes acl=False"),
-        ("SERVE_ALC", "true", "did you mean PCLUSTER_SERVE_ACL?"),
-        ("SERVER_ACL", "true", "did you mean PCLUSTER_SERVE_ACL?"),
-        ("ACL", "true", "did you mean PCLUSTER_SERVE_ACL?"),
         ("SERVE_GUARD", "true", "PCLUSTER_SERVE_GUARD sets nothing"),
         ("TLS_CA", "", "PCLUSTER_TLS_CA is empty"),
         ("TLS_CA_FILE", "ca.pem", "did you mean PCLUSTER_TLS_CA?"),

@@ -121,12 +121,12 @@ def main(kind, name, release, host, instance):
     elif kind == "group":
         # Each release has a method of its own, which the nodes and the clients must forget with it.
         setattr(Echo, f"only_in_release_{release}", Echo.echo)
-        pc.serve(name, Echo(), host=host, acl=True)
+        pc.serve(name, Echo(), host=host)
     elif kind == "model":
         model = Model(is_faulty=instance == "1")
         # With a single slot, a stream that leaks its slot blocks all later streams at this member.
         limits = {"tokens": 1, "predict": 4}
-        pc.serve(name, model, host=host, acl=True, member=f"{name}-{instance}", max_concurrency_of=limits)
+        pc.serve(name, model, host=host, member=f"{name}-{instance}", max_concurrency_of=limits)
     else:
         pc.serve(name, Bank(), host=host, replicated=True, state_version=int(release))
 

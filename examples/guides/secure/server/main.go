@@ -11,10 +11,8 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/pyro-cluster/pyro-cluster/acl"
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/certs"
-	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
@@ -55,39 +53,11 @@ func run(ctx context.Context) error {
 		return err
 	}
 
-	// The guard fetches the rules from the nodes, and then follows their changes.
-	nodeList := strings.Split(*nodes, ",")
-	toNodes := naming.ClientOptions{Proxy: core.ProxyOptions{TLSSource: files.Config}}
-	ns, err := naming.NewClient(nodeList, toNodes)
-	if err != nil {
-		return err
-	}
-	defer ns.Close()
-	guard, err := acl.Follow(ctx, ns, acl.GuardOptions{})
-	if err != nil {
-		return err
-	}
-
-	// The validator identifies each client.  It needs this server's URI, to which tokens are bound.
-	base, err := python.ParseURI("PYRO:bank@" + *address)
-	if err != nil {
-		return err
-	}
-	validate, err := guard.Authenticate(ctx, func(id string) python.URI {
-		uri := base
-		uri.Object = id
-		return uri
-	})
-	if err != nil {
-		return err
-	}
-
 	return naming.Serve(ctx, map[string]any{"bank": Bank{}}, naming.ServeOptions{
-		Nodes:   nodeList,
-		Client:  toNodes,
+		Nodes:   strings.Split(*nodes, ","),
+		Client:  naming.ClientOptions{Proxy: core.ProxyOptions{TLSSource: files.Config}},
 		Address: *address,
-		Daemon:  core.DaemonOptions{Advertise: *address, TLS: files.Server(), ValidateHandshake: validate},
-		Object:  expose.Options{Intercept: guard.Intercept("bank")},
+		Daemon:  core.DaemonOptions{Advertise: *address, TLS: files.Server()},
 		Group:   &naming.JoinOptions{},
 		Ready:   func(uris map[string]python.URI) { fmt.Println("serving", uris["bank"]) },
 	})

@@ -12,7 +12,6 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/pyro-cluster/pyro-cluster/acl"
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/certs"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
@@ -66,15 +65,6 @@ func loadCertificates() error {
 }
 
 func serve(ctx context.Context) error {
-	ns, err := naming.NewClient(nodes, client)
-	if err != nil {
-		return err
-	}
-	defer ns.Close()
-	guard, err := acl.Follow(ctx, ns, acl.GuardOptions{})
-	if err != nil {
-		return err
-	}
 	opts := naming.ServeOptions{
 		Address: "127.0.0.1:" + *port,
 		Nodes:   nodes,
@@ -85,7 +75,6 @@ func serve(ctx context.Context) error {
 		Ready:   func(map[string]python.URI) { fmt.Println("ready") },
 		Object: expose.Options{
 			Serial:    *kind == "go-serial",
-			Intercept: guard.Intercept(*name),
 			Oneway:    []string{"notify"},
 			Contracts: map[string]expose.Contract{"read": expose.ReadOnly, "kept": expose.ReadOnly, "echo": expose.ReadOnly},
 		},

@@ -198,7 +198,6 @@ def serve():
     resource.setrlimit(resource.RLIMIT_NOFILE, (1024, 1024))  # a common limit
     if (flags.dir / "serial").exists():
         options["max_concurrency"] = 1
-    options["acl"] = (flags.dir / "acl").exists()
     if (flags.dir / "typed").exists():
         pc.typed(Service)
     options.update(host=flags.host, port=flags.port)
