@@ -13,6 +13,7 @@ from Pyro5.callcontext import current_context
 from .._codec import _annotations
 from .._codec._codes import Code, code_of
 from .._codec._large import Pieces
+from .._codec._received import outgoing
 from .._contract import Contract
 from .._errors import NotExecuted, OutcomeUnknown
 from ._attempt import Attempt
@@ -136,7 +137,8 @@ class Call:
         # Read the thread-local dict once, since each attribute access would look it up again.
         context = current_context.__dict__
         self.correlation_id = context["correlation_id"]
-        self.annotations = end_to_end(context["annotations"]) if context["annotations"] else {}
+        annotations = context["annotations"]
+        self.annotations = end_to_end(outgoing(annotations, context["client"])) if annotations else {}
 
     def apply(self, options: Options) -> None:
         self.options = options

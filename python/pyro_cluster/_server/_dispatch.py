@@ -19,6 +19,7 @@ from .._client._call import BLOCKS_OTHER_CALLS
 from .._codec import _annotations, _packed
 from .._codec._encoding import ServerCodec
 from .._codec._large import SPLIT_FROM, Pieces
+from .._codec._received import withhold_from_stock_proxies
 from .._contract import Contract, contract_of
 from .._errors import Unavailable
 from .._interceptor import Interceptor, Invocation, arguments, run_intercepted
@@ -119,6 +120,7 @@ class Dispatcher:
             raise TypeError(f"the name {min(clash)} is reserved for replication")
         if name == core.DAEMON_NAME:
             raise errors.DaemonError(f"the name {name} is reserved")
+        withhold_from_stock_proxies()
         self.activity = Activity()
         self.totals = Totals()
         self.latest_error = 0.0, ""  # monotonic time and text

@@ -11,6 +11,7 @@ from Pyro5.callcontext import current_context
 from Pyro5.protocol import FLAGS_CORR_ID, FLAGS_ONEWAY
 
 from .._codec import _annotations
+from .._codec._received import Received
 from .._codec._wire import Message
 from .._io._ids import as_uuid, fresh_uuid
 from ._connection import Connection
@@ -36,10 +37,10 @@ def begin(
     values["seq"] = sequence
     values["msg_flags"] = flags
     values["serializer_id"] = serializer_id
-    values["annotations"] = annotations
     values["response_annotations"] = {}
 
     identity = connection.identity if connection.credentials is None else _client_of_leader(annotations)
+    values["annotations"] = Received(annotations) if annotations else annotations
     now = time.monotonic()
     call = CallInfo(identity, now, now + timeout, call_id)
     call._may_push_back = may_push_back
@@ -49,7 +50,7 @@ def begin(
 def enter(connection: Connection, request: Message) -> CallInfo:
     """Begin the call of any request.
 
-    Hop-by-hop annotations are removed, since stock proxies would forward them with nested calls.
+    Hop-by-hop annotations are removed, so that a method which passes all annotations on does not forward them.
     """
     annotations, flags = request.annotations, request.flags
     timeout = math.inf
@@ -66,9 +67,12 @@ def enter(connection: Connection, request: Message) -> CallInfo:
     sent_id, may_push_back = _take_annotations(annotations, connection.is_ours) if annotations else (b"", False)
     call_id = bytes(sent_id) if len(sent_id) == 16 else own_id
     serializer_id = request.serializer_id
-    return begin(
+    call = begin(
         connection, request.seq, flags, serializer_id, correlation_id, annotations, timeout, call_id, may_push_back
     )
+    if annotations:  # The codec will remove its own annotations, and the method must not see them.
+        request.annotations = current_context.annotations
+    return call
 
 
 def part_of(request: CallInfo, suffix: str) -> CallInfo:

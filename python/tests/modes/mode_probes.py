@@ -124,7 +124,8 @@ def batch(client, key):
 
 @probe()
 def nested_call(client, key):
-    check_context(client, client.call("nested"), caller="service", has_deadline=True, is_intercepted=False)
+    seen = client.call("nested")
+    check_context(client, seen, caller="service", annotation="", has_deadline=True, is_intercepted=False)
 
 
 @probe(when=has_streams)

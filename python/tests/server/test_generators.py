@@ -100,6 +100,6 @@ def test_the_own_context_of_a_step_wins_for_that_step(server, monkeypatch, metho
         send(2, LANG=b"nl", PAGE=b"1")
         assert next(items) == ({"USER": "ann", "LANG": "nl", "PAGE": "1"}, 2)
         send(None)
-        # The credentials that the generator has removed must not come back, or its nested calls would carry them.
+        # What the generator has removed does not come back.
         assert next(items) == ({"USER": "ann", "LANG": "en"}, 1)
         items.close()
