@@ -17,6 +17,7 @@ from .._codec._received import outgoing
 from .._contract import Contract
 from .._errors import NotExecuted, OutcomeUnknown
 from ._attempt import Attempt
+from ._connection import Holder
 from ._keys import Key
 from ._member import PROBE_AFTER, Member
 from ._options import NO_OPTIONS, Options
@@ -126,6 +127,7 @@ class Call:
         timeout: float,
         session: Session | None = None,
         max_crashes: float = math.inf,
+        holder: Holder | None = None,
     ) -> None:
         self.method = method
         self.args = args
@@ -133,6 +135,7 @@ class Call:
         self.timeout = timeout
         self.session = session
         self.max_crashes = max_crashes
+        self.holder = holder  # None in a call of the nodes' services
         self.attempts: list[Attempt] = []  # the attempts that wait for a reply
         # Read the thread-local dict once, since each attribute access would look it up again.
         context = current_context.__dict__

@@ -89,7 +89,7 @@ def _timeout_of_options(group: Group, call: Call, member: Member, now: float) ->
         return math.inf
     # To give up one dial for another would only add to an overload.
     others = (each for each in group.members if each is not member and each.is_as_near_as(member))
-    return timeout if any(each.is_healthy and each.has_idle_connection for each in others) else math.inf
+    return timeout if any(each.is_healthy and each.has_idle_connection(call.holder) for each in others) else math.inf
 
 
 def _learned_timeout(group: Group, call: Call, member: Member) -> float:
@@ -114,6 +114,8 @@ async def dial(group: Group, call: Call, member: Member, multiplex: bool) -> Con
     connection = await (member.connect_multiplexed(deadline) if multiplex else member.connect(deadline))
     if connection.is_lane:
         group.note_multiplexing()
+    elif call.holder is not None and not connection.metadata.sessionless:
+        group.dialer.pool.reserve(member.location, connection, call.holder)
     return connection
 
 
@@ -141,7 +143,7 @@ async def _with_new_methods(group: Group, call: Call, member: Member, idle: Conn
         raise
     if call.session is None and is_offered(call.method, fresh.metadata):
         idle.close()
-        member.close_idle()
+        member.close_idle(like=idle)
         return fresh
     fresh.close()
     idle.metadata = fresh.metadata
@@ -165,7 +167,7 @@ async def from_session(group: Group, call: Call, member: Member, session: Sessio
     Returns None if another call has connected the session meanwhile. This call then has its turn, and starts anew.
     """
     if session.member is None:
-        idle = member.take(time.monotonic(), sessionless=True, plain=call.needs_plain)
+        idle = member.take(time.monotonic(), plain=call.needs_plain)
     elif session.has_turn(call):
         idle = session.connection
     else:

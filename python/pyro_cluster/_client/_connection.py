@@ -69,6 +69,12 @@ class Metadata:
         """A cache of values derived from this metadata, such as the route of each method."""
 
 
+class Holder:
+    """Stands for one proxy. It lives as long as that proxy, or a method or a call of it."""
+
+    __slots__ = ("__weakref__",)
+
+
 class Connection:
     """A connection to one object. After an exception, other than a timeout of receive(), it must be closed."""
 
@@ -78,6 +84,8 @@ class Connection:
     """Whether it shares its socket with other calls."""
     is_multiplexed = False
     """Whether the handshake has agreed on multiplexing, so that _lanes.py must take the connection over."""
+    holder: Callable[[], Holder | None] | None = None
+    """A weak reference to the only proxy that may use it, if its server may keep a session instance for it."""
 
     def __init__(self, stream: Stream, serializer: Serializer, owner: Callable[[], object]) -> None:
         self.stream = stream
@@ -109,6 +117,14 @@ class Connection:
         self._unsent_pieces: list[bytes] = []  # the part of a large request that the stream has not got yet
         self._unread = b""  # the start of a message
         self._incomplete: tuple[Message, MessageBuffer] | None = None  # a message whose header has been read
+
+    def is_for(self, holder: Holder | None) -> bool:
+        """Report whether a proxy may use the connection. None stands for a caller that takes only shared ones."""
+        return self.holder is None or (holder is not None and self.holder() is holder)
+
+    def is_orphan(self) -> bool:
+        """Report whether the only proxy that may use it has been collected."""
+        return self.holder is not None and self.holder() is None
 
     async def handshake(
         self, object_id: str, value: object, deadline: float, token: bytes = b"", multiplex: bool = False

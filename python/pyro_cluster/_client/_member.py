@@ -23,7 +23,7 @@ from .._io._process import PerProcess
 from .._io._runtime import Event, Runtime, is_deadline, log
 from .._settings._token import server_token
 from ._backoff import MAX_CONNECT_TIMEOUT, Backoffs, Dial, Stage
-from ._connection import Connection, Metadata, Refused
+from ._connection import Connection, Holder, Metadata, Refused
 from ._evidence import Evidence, evidence_of
 from ._lanes import Lane, MultiplexedConnection
 from ._outlier import FailureRate
@@ -158,12 +158,11 @@ class Member:
     def is_healthy(self) -> bool:
         return not (self.ejected or self.fallback or self.failures.outlier)
 
-    @property
-    def has_idle_connection(self) -> bool:
+    def has_idle_connection(self, holder: Holder | None) -> bool:
         if self.multiplexes:
             return self.has_free_lane()
         idle = self._pool.servers.get(self.location)
-        return bool(idle and any(connection.owner is self._ref for connection in idle[:]))
+        return bool(idle and any(each.owner is self._ref and each.is_for(holder) for each in idle[:]))
 
     @property
     def is_node(self) -> bool:
@@ -195,8 +194,8 @@ class Member:
     def has_free_lane(self) -> bool:
         return self._multiplexed is not None and self._multiplexed.is_usable(time.monotonic())
 
-    def take(self, now: float, sessionless: bool = False, plain: bool = False) -> Connection | None:
-        """Return an idle connection; if ``sessionless``, only one that cannot have a session instance.
+    def take(self, now: float, holder: Holder | None = None, plain: bool = False) -> Connection | None:
+        """Return an idle connection that cannot have a session instance, or one that is reserved for ``holder``.
 
         If the member multiplexes, that is a lane, unless the caller asks for a ``plain`` connection.
         """
@@ -205,7 +204,7 @@ class Member:
             connection = self._multiplexed.lend(now) if self._multiplexed else None
         else:
             idle = self._pool.servers.get(self.location)
-            connection = idle.take(self._ref, now, sessionless) if idle else None
+            connection = idle.take(self._ref, now, holder) if idle else None
         if connection and connection.ips != self._ips and self.has_moved(connection):
             connection.trusted_until = connection.backlog_until = 0.0
         return connection
@@ -323,15 +322,19 @@ class Member:
             connection.close()
             is_given_up_lane = connection.is_lane and not isinstance(error, TRANSPORT_ERRORS)
             if not is_given_up_lane:
-                self.close_idle()  # the others have been idle for even longer
+                self.close_idle(like=connection)  # the others have been idle for even longer
             raise
 
-    def close_idle(self) -> None:
-        """Close the idle connections. A multiplexed one takes no new calls, and closes after those in flight."""
+    def close_idle(self, like: Connection | None = None) -> None:
+        """Close the idle connections. A multiplexed one takes no new calls, and closes after those in flight.
+
+        With ``like``, spare the sessions of other proxies than the one that has used that connection.
+        """
         if self._multiplexed is not None:
             self._multiplexed.close()
         if idle := self._pool.servers.get(self.location):
-            idle.close([connection for connection in idle[:] if connection.owner is self._ref])
+            holder = like.holder() if like and like.holder else None
+            idle.close([each for each in idle[:] if each.owner is self._ref and (like is None or each.is_for(holder))])
 
     def retire(self) -> None:
         """Close idle connections now, and the others when their calls end."""

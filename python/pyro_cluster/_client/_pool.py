@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
+import functools
 import math
 import time
+import weakref
 
 from .._io._lingering import LINGERING
 from .._io._open_files import max_open_files
 from .._io._periodic import Periodic
-from .._io._process import PerProcess
+from .._io._process import PerProcess, notice_fork
 from .._io._runtime import Runtime, log
-from ._connection import JUST_USED, Connection
+from ._connection import JUST_USED, Connection, Holder
 
 _IDLE_TIMEOUT = 15.0
 _SWEEP_INTERVAL = 3.0
@@ -23,26 +25,26 @@ _OWN_FACTOR = 4
 class Idle(list[Connection]):
     """Idle connections, oldest first. Threads need no lock: a connection belongs to the thread that removes it."""
 
-    def take(self, owner: object, now: float, sessionless: bool = False) -> Connection | None:
-        """Return the owner's newest connection, so that a surplus expires. Skip those that the server has closed."""
-        while connection := self._remove_newest(owner, sessionless):
+    def take(self, owner: object, now: float, holder: Holder | None) -> Connection | None:
+        """Return the newest connection of a member and a proxy, so that a surplus expires. Skip the closed ones."""
+        while connection := self._remove_newest(owner, holder):
             was_just_used = connection.metadata.is_package and now - connection.idle_since < JUST_USED
             if was_just_used or connection.stream.is_quiet():
                 return connection
             connection.close()
         return None
 
-    def _remove_newest(self, owner: object, sessionless: bool) -> Connection | None:
+    def _remove_newest(self, owner: object, holder: Holder | None) -> Connection | None:
         try:
             newest = self.pop()
         except IndexError:
             return None
-        if newest.owner is owner and (not sessionless or newest.metadata.sessionless):
+        if newest.owner is owner and newest.is_for(holder):
             return newest
         self.append(newest)
 
         for connection in self[::-1]:
-            if connection.owner is owner and (not sessionless or connection.metadata.sessionless):
+            if connection.owner is owner and connection.is_for(holder):
                 try:
                     self.remove(connection)
                 except ValueError:
@@ -59,19 +61,23 @@ class Idle(list[Connection]):
                 continue
             connection.close()
 
+    def close_orphans(self) -> None:
+        self.close([connection for connection in self[:] if connection.is_orphan()])
+
 
 class Pool:
-    """The shared connections of a client. Each server has a bounded number, of which all but the newest expire."""
+    """The idle connections of a client. Each server has a bounded number, of which all but the newest expire."""
 
     servers = PerProcess[dict[str, Idle]](lambda _: {})  # the idle connections, by the server's location
 
     def __init__(self, runtime: Runtime, limit: int) -> None:
         self.expiry = Periodic(runtime, "idle connections", _SWEEP_INTERVAL, self._sweep)
+        self._runtime = runtime
         self._limit = limit
         self._has_warned = False
 
     def take_ready(self, location: str, owner: object, ips: list[str], now: float) -> Connection | None:
-        """Return the newest connection to a server, if it is the owner's and needs no check."""
+        """Return the newest connection to a server, if it is the owner's, is shared, and needs no check."""
         try:
             idle = self.servers[location]
             newest = idle.pop()
@@ -79,10 +85,19 @@ class Pool:
             return None
         is_trusted = newest.owner is owner and newest.ips == ips and now <= newest.trusted_until
         was_just_used = newest.metadata.is_package and now - newest.idle_since < JUST_USED
-        if is_trusted and (was_just_used or newest.stream.is_quiet()):
+        if is_trusted and newest.holder is None and (was_just_used or newest.stream.is_quiet()):
             return newest
         idle.append(newest)
         return None
+
+    def reserve(self, location: str, connection: Connection, holder: Holder) -> None:
+        """Let only one proxy reuse a new connection, and close the connection when that proxy is collected."""
+        connection.holder = weakref.ref(holder, functools.partial(self._note_collection, location))
+
+    def _note_collection(self, location: str, _: object) -> None:
+        notice_fork()
+        if idle := self.servers.get(location):
+            self._runtime.call_soon(idle.close_orphans)
 
     def put(self, location: str, connection: Connection) -> None:
         if connection.is_closed:
@@ -94,6 +109,8 @@ class Pool:
         idle.append(connection)
         if self.servers.get(location) is not idle:  # A concurrent sweep has dropped this list.
             idle.close(idle[:])
+        elif connection.holder and connection.is_orphan():  # An iterator has outlived its proxy.
+            idle.close([connection])
         elif len(idle) > self._limit:
             is_own = connection.metadata.max_request or connection.metadata.is_own_server
             limit = self._limit * _OWN_FACTOR if is_own else self._limit
@@ -135,7 +152,7 @@ class Pool:
         for location, idle in self.servers.copy().items():
             if idle:
                 idle.close([each for each in idle[:-1] if each.idle_since < expired])
-                idle.close([each for each in idle[:] if each.is_closed or each.owner() is None])
+                idle.close([each for each in idle[:] if each.is_closed or each.is_orphan() or each.owner() is None])
             else:
                 del self.servers[location]
                 idle.close(idle[:])

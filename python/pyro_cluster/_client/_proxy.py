@@ -23,6 +23,7 @@ from ._blocks import Blocks
 from ._by_key import hash_of_key
 from ._call import DESCRIBE, GET_ATTRIBUTE, SET_ATTRIBUTE, Call, Method
 from ._calling import make_call
+from ._connection import Holder
 from ._core import Client, check_timeout
 from ._crashes import check_max_crashes
 from ._group import Group
@@ -84,6 +85,7 @@ async def _call_with_options(
 class _Base:
     _group: Group
     _blocks: Blocks
+    _holder: Holder
     _timeout: float
     _max_crashes: float
     _options: Options
@@ -107,6 +109,7 @@ class _Base:
         vars(self).update(
             _group=client.group(name, serializer, handshake),
             _blocks=Blocks(),
+            _holder=Holder(),
             _timeout=client.timeout if timeout is None else check_timeout(timeout),
             _max_crashes=check_max_crashes(max_crashes),
             _options=options,
@@ -123,6 +126,7 @@ class _Base:
         vars(twin).update(
             _group=self._group,
             _blocks=blocks,
+            _holder=self._holder,
             _timeout=self._timeout,
             _max_crashes=self._max_crashes,
             _options=self._options,
@@ -151,7 +155,9 @@ class _Base:
     def _call(self, method: str, /, *args: Any, **kwargs: Any) -> Coroutine[Any, Any, Any]:
         declared = self._methods.get(method, Contract.PLAIN)
         session = self._blocks.session()
-        call = Call(Method.of(method, args, declared), args, kwargs, self._timeout, session, self._max_crashes)
+        call = Call(
+            Method.of(method, args, declared), args, kwargs, self._timeout, session, self._max_crashes, self._holder
+        )
         signature = self._signatures.get((method, call.name)) if self._signatures else None
         if self._options is not NO_OPTIONS:
             return _call_with_options(self._group, call, signature, self._options, self._methods)
@@ -162,13 +168,13 @@ class _Base:
 
         The proxy caches the function, so the function must not refer to the proxy: that would be a reference cycle.
         """
-        group, timeout, session = self._group, self._timeout, self._blocks.session
+        group, timeout, session, holder = self._group, self._timeout, self._blocks.session, self._holder
         max_crashes, options, declared = self._max_crashes, self._options, self._methods
         method = Method(name, name, self._methods.get(name, Contract.PLAIN))
         signature = self._signatures.get((name, name))
 
         def begin(args: tuple[Any, ...], kwargs: dict[str, Any]) -> Coroutine[Any, Any, Any]:
-            call = Call(method, args, kwargs, timeout, session(), max_crashes)
+            call = Call(method, args, kwargs, timeout, session(), max_crashes, holder)
             if options is not NO_OPTIONS:
                 return _call_with_options(group, call, signature, options, declared)
             return _call_typed(group, call, signature) if signature else make_call(group, call)

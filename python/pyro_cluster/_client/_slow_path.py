@@ -108,7 +108,7 @@ class SlowPath:
         try:
             member.calls.add(call)
             route = None
-            if call.session is None and (connection := member.take(now, plain=call.needs_plain)):
+            if call.session is None and (connection := member.take(now, call.holder, call.needs_plain)):
                 if call.attempts and not group.policy.calls_nodes:
                     connection.trusted_until = 0.0  # A hedge pings first, so that its silence counts for max_crashes.
                 needs_check = member.ejected or now > connection.trusted_until

@@ -140,6 +140,11 @@ class AsyncioRuntime:
 
     spawn_for_leases = spawn
 
+    def call_soon(self, function: Callable[[], object]) -> None:
+        if self._loop is not None:
+            with contextlib.suppress(RuntimeError):  # the loop is closed
+                self._loop.call_soon_threadsafe(function)
+
     def after_last_lease(self) -> None:
         """A task is no danger at a fork."""
 

@@ -7,7 +7,7 @@ import socket
 import sys
 import threading
 import time
-from collections.abc import Coroutine
+from collections.abc import Callable, Coroutine
 from typing import Any
 
 from .._errors import Closed
@@ -105,6 +105,9 @@ class BlockingRuntime:
             work.close()
             raise
         return thread
+
+    def call_soon(self, function: Callable[[], object]) -> None:
+        function()
 
     async def close(self) -> None:
         self.closed = True

@@ -106,6 +106,9 @@ class Runtime(Protocol):
         Raises RuntimeError if no thread can start, as in an atexit handler or in the master process of uWSGI.
         """
 
+    def call_soon(self, function: Callable[[], object]) -> None:
+        """Call a function where it may use the streams. Any thread may ask for that, also in a finalizer."""
+
     def spawn_for_leases(self, work: Coroutine[Any, Any, object], name: str, on_end: OnEnd = None) -> None:
         """Like ``spawn``, for work that ends with the last lease. In the master process of uWSGI it only warns."""
 

@@ -53,10 +53,11 @@ def quick_expiry(monkeypatch):
 
 @pytest.mark.long
 def test_many_names_need_few_connections_and_threads(cluster, daemon, monkeypatch):
-    names = [uuid.uuid4().hex for _ in range(90)]
+    names, proxies = [uuid.uuid4().hex for _ in range(90)], []
     for name in names:
         cluster.register(name, daemon.register(Thing()))
-        assert cluster.proxy(name).echo(1) == 1
+        proxies.append(cluster.proxy(name))
+        assert proxies[-1].echo(1) == 1
     wait_until(lambda: len(daemon.clients) <= 16)
     wait_until(lambda: sum(thread.name.startswith("pyro_cluster") for thread in threading.enumerate()) < 20)
 
@@ -76,7 +77,8 @@ def test_surplus_expires_but_no_session_or_iterator(quick_expiry, cluster, daemo
 
 
 def test_a_block_has_its_own_session_and_ends_it(cluster, daemon, mailbox):
-    cluster.proxy(mailbox).sign_in("outside")
+    outside = cluster.proxy(mailbox)
+    outside.sign_in("outside")
     for user in ("ann", "joe"):
         with cluster.proxy(mailbox) as proxy:
             assert proxy.whose() is None
@@ -85,7 +87,42 @@ def test_a_block_has_its_own_session_and_ends_it(cluster, daemon, mailbox):
                 proxy.typo()
             assert proxy.whose() == user
     wait_until(lambda: len(daemon.clients) == 1)
-    assert cluster.proxy(mailbox).whose() == "outside"
+    assert outside.whose() == "outside"
+
+
+def test_a_proxy_never_gets_the_session_of_another(cluster, mailbox):
+    ann, joe = cluster.proxy(mailbox), cluster.proxy(mailbox)
+    ann.sign_in("ann")
+    assert joe.whose() is None
+    joe.sign_in("joe")
+    with pytest.raises(AttributeError):
+        joe.typo()
+    assert (ann.whose(), joe.whose(), cluster.proxy(mailbox).whose()) == ("ann", "joe", None)
+
+
+def test_the_limit_on_idle_connections_counts_all_proxies(cluster, daemon, mailbox):
+    proxies = [cluster.proxy(mailbox) for _ in range(20)]
+    assert [proxy.whose() for proxy in proxies] == [None] * 20
+    wait_until(lambda: len(daemon.clients) == 16)
+
+
+def test_the_connections_of_a_proxy_close_when_it_is_collected(connect, shared_cluster, daemon, monkeypatch):
+    monkeypatch.setattr(_pool, "_SWEEP_INTERVAL", 3600)
+    uri = daemon.register(Thing())
+    with connect(shared_cluster.address, timeout=BOUND) as cluster:
+        kept, dropped = cluster.proxy(uri), cluster.proxy(uri)
+        items, port = dropped.count(2), kept.peer()
+        assert dropped.peer() != port
+        del dropped
+        wait_until(lambda: len(daemon.clients) == 2)
+        assert list(items) == [0, 1]
+        wait_until(lambda: len(daemon.clients) == 1)
+        assert kept.peer() == port
+
+
+def test_proxies_share_connections_to_a_server_without_sessions(cluster, shared_cluster):
+    with pc.Server(uuid.uuid4().hex, Thing(), cluster=shared_cluster.address, drain_timeout=0) as server:
+        assert cluster.proxy(server.uri).peer() == cluster.proxy(server.uri).peer()
 
 
 @blocking_only
@@ -239,7 +276,8 @@ def test_idle_connections_take_a_quarter_of_the_files_and_end_no_session(cluster
         sessionless.validateHandshake = lambda connection, _: clients.add(connection)
         sessionless.clientDisconnect = clients.discard
         ann.sign_in("ann")
-        cluster.proxy(mailbox).sign_in("outside")
+        outside = cluster.proxy(mailbox)
+        outside.sign_in("outside")
         items = cluster.proxy(uri).count(2)
         frequent = cluster.proxy(uri)
         port = frequent.peer()
@@ -251,4 +289,4 @@ def test_idle_connections_take_a_quarter_of_the_files_and_end_no_session(cluster
         assert len(cluster._client._pool.servers[sessionless.locationStr]) == 3
         wait_until(lambda: len(clients) == 4)
         assert caplog.text.count("raise the limit of open files") == 1
-        assert (ann.whose(), cluster.proxy(mailbox).whose(), list(items)) == ("ann", "outside", [0, 1])
+        assert (ann.whose(), outside.whose(), list(items)) == ("ann", "outside", [0, 1])

@@ -244,6 +244,9 @@ class Runtime:
     def event(self):
         return _RuntimeEvent(self._scheduler, self)
 
+    def call_soon(self, function):
+        function()
+
     def spawn(self, work, name, on_end=None):
         self._scheduler.unstarted.add(work)
 
