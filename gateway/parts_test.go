@@ -50,6 +50,8 @@ func TestTable(t *testing.T) {
 		{"a dict", `{"b": 1, "a": [2, "x"]}`, "b;1|a;2;x"},
 		{"an address", `{"x": {"__class__": "Pyro5.core.URI", "state": ["PYRO", "o", null, "h", 1]}}`, "x;PYRO:o@h:1"},
 		{"formulas", `["=1", "+49 30", "-5", "@x", "-", "a=b", "+1e3"]`, "'=1|'+49 30|-5|'@x|'-|a=b|+1e3"},
+		{"formulas that look like numbers", `["-Inf", "+0x1p2", "-1-1", "-.5", "＝1", "\n=1"]`, "'-Inf|'+0x1p2|'-1-1|-.5|'＝1|'\n=1"},
+		{"keys that differ by an apostrophe", `[{"=a": 1, "'=a": 2}]`, "'=a;'=a|1;2"},
 		{"a large number", `[123456789012345678901234567890]`, "123456789012345678901234567890"},
 	} {
 		value, err := fromJSON([]byte(tt.result))
@@ -57,7 +59,8 @@ func TestTable(t *testing.T) {
 			t.Fatal(err)
 		}
 		var rows []string
-		for _, row := range table(value) {
+		all, _ := table(value)
+		for row := range all {
 			rows = append(rows, strings.Join(row, ";"))
 		}
 		if got := strings.Join(rows, "|"); got != tt.want {
