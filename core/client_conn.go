@@ -205,6 +205,8 @@ func (c *clientConn) connected(m wire.Message, validate func(any) error) error {
 	c.mux, c.peerLimit = c.offersMux() && m.HasAbility(wire.AbilityMux), m.MaxBytes()
 	c.stableIDs = m.HasAnnotation(callmeta.IDAnnotation)
 	c.goServer = m.HasAnnotation(wire.AnnotationMaxBytes)
+	isReplicated := c.goServer && c.members.methods.named("pc_set_state") != nil
+	c.members.isPythonPackage = isReplicated || (!c.goServer && m.HasAnnotation(wire.AnnotationNoSession))
 	c.isNode = strings.HasPrefix(c.object, "Pyro.") || m.HasAnnotation(annotationForwarded)
 	c.deadlines = c.goServer || m.HasAnnotation(wire.AnnotationDeadline)
 	c.cancels = m.HasAnnotation(wire.AnnotationCancel)

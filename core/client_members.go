@@ -18,6 +18,7 @@ type members struct {
 	methods          methodTable
 	hasTimeouts      bool // some method's contract has a deadline
 	supportsPushback bool // the server supports pushback
+	isPythonPackage  bool // it is served by pc.serve, which withholds the methods of libraries
 
 	agrees atomic.Pointer[members] // metadata that is known to have the same contracts, see Pinned.check
 }
@@ -91,7 +92,11 @@ func (m *members) checkMethod(name string, uri *python.URI) error {
 	if _, ok := slices.BinarySearch(m.Attrs, name); ok {
 		return python.AttributeError.New("'%s' of remote object '%s' is an attribute, not a method", name, uri)
 	}
-	return python.AttributeError.New("remote object '%s' has no exposed attribute or method '%s'", uri, name)
+	advice := ""
+	if m.isPythonPackage {
+		advice = ": if its class inherits that from a library, override it to expose it"
+	}
+	return python.AttributeError.New("remote object '%s' has no exposed attribute or method '%s'%s", uri, name, advice)
 }
 
 // isStale reports whether the server has closed a pooled connection, and then marks it as broken.

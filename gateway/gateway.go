@@ -167,6 +167,7 @@ func (g *Gateway) serve(w http.ResponseWriter, r *http.Request, path string) err
 		return nil
 	}
 	if err := g.serveCall(w, r, c); err != nil {
+		g.logTraceback(r.Context(), c, err)
 		sendError(w, err)
 	}
 	return nil
@@ -213,6 +214,7 @@ func (g *Gateway) serveCall(w http.ResponseWriter, r *http.Request, c *request) 
 	if err != nil {
 		return err
 	}
+	c.correlationID = id
 	if err := g.authorizeEarly(r.Context(), c); err != nil {
 		return err
 	}
@@ -262,7 +264,7 @@ func (g *Gateway) serveCall(w http.ResponseWriter, r *http.Request, c *request) 
 		gatewayLife = g.eventsLife
 	}
 	defer context.AfterFunc(gatewayLife, stop)()
-	return sendStream(life, w, c, result.Stream, g.opts.MaxResultBytes)
+	return g.sendStream(life, w, c, result.Stream)
 }
 
 // authorizeEarly refuses a request before the object is looked up, if the client may use the member

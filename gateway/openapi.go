@@ -124,7 +124,7 @@ var exceptionSchema = document{
 	"properties": document{
 		"__class__":     document{"type": "string", "description": "The class, such as builtins.ValueError."},
 		"__exception__": document{"const": true},
-		"args":          document{"type": "array", "description": "The arguments of the exception, its text first."},
+		"args":          document{"type": "array", "description": "The arguments of the exception, its text first. A library's exception has none."},
 		"attributes":    document{"type": "object"},
 	},
 }

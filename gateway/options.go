@@ -67,7 +67,8 @@ type Options struct {
 	OnBehalf func(ctx context.Context) (client string, token func(python.URI) string)
 	// Observer is notified of calls.  It may be nil.
 	Observer failover.Observer
-	// Logger gets the warnings about failing members, and about calls that may crash them.  It may be nil.
+	// Logger gets the tracebacks of exceptions, which clients do not get, and the warnings about failing
+	// members and about calls that may crash them.  It may be nil.
 	Logger *slog.Logger
 }
 

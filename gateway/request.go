@@ -22,6 +22,7 @@ type request struct {
 	oneway         bool
 	timeout        time.Duration
 	format         format
+	correlationID  [16]byte
 
 	texts  map[string][]string // arguments from the query or a form, by name
 	args   []any               // positional arguments from JSON

@@ -77,12 +77,3 @@ func withOutcome(class python.ExceptionClass, err error) *python.Exception {
 	e.Attributes = map[string]any{"outcome": core.OutcomeOf(err).String()}
 	return e
 }
-
-// exceptionJSON returns an exception as Pyro sends it.
-func exceptionJSON(e *python.Exception) []byte {
-	text, err := toJSON(e)
-	if err != nil { // an argument of a type that JSON does not have
-		text, _ = toJSON(e.Class.New("%s", e.Text()))
-	}
-	return text
-}

@@ -24,7 +24,7 @@ const (
 
 // sendStream forwards the items of a stream as they arrive, until the stream or ctx ends.  It
 // returns an error only if it has not begun the response.
-func sendStream(ctx context.Context, w http.ResponseWriter, c *request, s *core.Stream, limit int) error {
+func (g *Gateway) sendStream(ctx context.Context, w http.ResponseWriter, c *request, s *core.Stream) error {
 	reading, stop := lingering(ctx)
 	defer stop()
 	defer func() {
@@ -33,7 +33,7 @@ func sendStream(ctx context.Context, w http.ResponseWriter, c *request, s *core.
 		s.Close(late) // an error no longer matters to the client
 	}()
 	if c.format == asCSV || c.format == asText {
-		value, err := collect(reading, c, s, limit)
+		value, err := collect(reading, c, s, g.opts.MaxResultBytes)
 		switch {
 		case err != nil:
 			return err
@@ -62,6 +62,7 @@ func sendStream(ctx context.Context, w http.ResponseWriter, c *request, s *core.
 		case err != nil && !out.begun:
 			return err // nothing was sent, so the status can still change
 		case err != nil:
+			g.logTraceback(ctx, c, err)
 			out.fail(err)
 			return nil
 		}

@@ -152,7 +152,7 @@ func compare(t *testing.T, stock, ours answer) {
 }
 
 // decoded returns a body of JSON without what may differ: the order of names in $meta, which is
-// random in Python, and the traceback of the name server's own exceptions.
+// random in Python, and the traceback of an exception, which ours does not send.
 func decoded(body []byte) any {
 	var value map[string]any
 	if err := json.Unmarshal(body, &value); err != nil {
@@ -163,7 +163,7 @@ func decoded(body []byte) any {
 			slices.SortFunc(names, func(a, b any) int { return strings.Compare(a.(string), b.(string)) })
 		}
 	}
-	if attributes, ok := value["attributes"].(map[string]any); ok && value["__class__"] == "Pyro5.errors.NamingError" {
+	if attributes, ok := value["attributes"].(map[string]any); ok {
 		maps.DeleteFunc(attributes, func(name string, _ any) bool { return name == "_pyroTraceback" })
 	}
 	return value

@@ -55,13 +55,20 @@ def has_models(value: object) -> bool:
     return any(is_model_class(type(item)) for item in _walk(value))
 
 
-def _walk(value: object) -> Iterator[object]:
-    """Yield a value and its parts, except single values, and instances of registered classes."""
+def exceptions_in(value: object) -> Iterator[BaseException]:
+    """Yield the exceptions that a serializer would write with a value."""
+    return (item for item in _walk(value, always=BaseException) if isinstance(item, BaseException))
+
+
+def _walk(value: object, always: type | tuple[()] = ()) -> Iterator[object]:
+    """Yield a value and its parts, except single values, and instances of registered classes other than ``always``."""
     seen: dict[int, object] = {}  # This keeps the objects alive, so that their ids are not reused.
     pending = [value]
     while pending:
         item = pending.pop()
-        if isinstance(item, _VALUES) or id(item) in seen or is_registered(type(item)):
+        if isinstance(item, _VALUES) or id(item) in seen:
+            continue
+        if is_registered(type(item)) and not isinstance(item, always):
             continue
         seen[id(item)] = item
         yield item

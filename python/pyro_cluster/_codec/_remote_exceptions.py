@@ -3,6 +3,9 @@
 The server adds keys to Pyro's dict for an exception, which other clients ignore: ``classes`` has the module and the
 qualified name of its class and of each base, ``slots`` its fields outside ``__dict__``, ``message`` what it prints,
 and ``server`` the address of a member that is behind the nodes.
+
+Of a library's exception, only the class, the message and the traceback leave the server. It gets the attribute
+``_pyroLibrary``, which stays with it when another server passes it on, and for which the gateway sends only its class.
 """
 
 from __future__ import annotations
@@ -21,16 +24,21 @@ import serpent
 from Pyro5 import errors, serializers
 
 from .._errors import RemoteError
+from .._libraries import Libraries
 from .._state._storing._graph import slots
 from . import _packed, _serpent, _values
-from ._foreign import has_foreign_objects, has_models, hides_parameters
+from ._foreign import exceptions_in, has_foreign_objects, has_models, hides_parameters
 from ._hints import Hint
 from ._values import Serializer
 
 E = TypeVar("E", bound=BaseException)
 
+_Select = Callable[[dict[str, Any]], dict[str, Any]]  # chooses among the attributes of an exception
+
 _GROUP: Any = getattr(builtins, "ExceptionGroup", ())  # from Python 3.11
 _MESSAGE = "_pyroMessage"
+_LIBRARY = "_pyroLibrary"
+_TRACEBACK = "_pyroTraceback"
 _STAYS = object()  # stands for a part of an exception that stays at the server
 
 # The frames of this package that lead to the application's method. They stay if no frame of the application follows.
@@ -49,43 +57,88 @@ class RemoteTraceback(Exception):
         return Exception, self.args  # the package does not export this class, so a pickle could not name it
 
 
-def dump(serializer: Serializer, error: BaseException, server: str | None = None, typed: bool = False) -> bytes:
+def dump(
+    serializer: Serializer, error: BaseException, libraries: Libraries, server: str | None = None, typed: bool = False
+) -> bytes:
     """Serialize an exception without the attributes that cannot be sent, such as a handle of a C library.
 
     Raise if one of its arguments cannot be sent.
     """
     with contextlib.suppress(Exception):
-        return _encode(serializer, _describe(error), server, typed)
-    return _encode(serializer, _describe(error, functools.partial(_sendable, serializer, typed=typed)), server, typed)
+        return _encode(serializer, _describe(error, libraries), server, typed)
+    select = functools.partial(_sendable, serializer, typed=typed)
+    return _encode(serializer, _describe(error, libraries, select), server, typed)
 
 
-def describe_for_batch(serializer: Serializer, error: BaseException) -> dict[str, Any]:
+def describe_for_batch(serializer: Serializer, error: BaseException, libraries: Libraries) -> dict[str, Any]:
     """Return Pyro's own dict for an exception, since only stock clients send batches."""
     data: dict[str, Any] = serializers.SerializerBase.class_to_dict(error)
     if data.get("__exception__"):
-        data |= _own_parts(error, data, functools.partial(_sendable, serializer))
+        data |= _own_parts(error, data, libraries, functools.partial(_sendable, serializer))
     return data
 
 
-def _own_parts(
-    error: BaseException, data: dict[str, Any], select: Callable[[dict[str, Any]], dict[str, Any]]
-) -> dict[str, Any]:
+def _is_of_library(error: BaseException, libraries: Libraries) -> bool:
+    """Pyro's errors belong to the protocol, and clients act on their attributes."""
+    return type(error).__module__ != "Pyro5.errors" and libraries.define(type(error))
+
+
+def _own_parts(error: BaseException, data: dict[str, Any], libraries: Libraries, select: _Select) -> dict[str, Any]:
     """Return the arguments and attributes that may leave the server."""
+    all_args, all_attributes = data.get("args", ()), data.get("attributes", {})
+    if _is_of_library(error, libraries):
+        if all_attributes is vars(error):  # Otherwise a converter of the application has chosen what is sent.
+            all_args = _arguments_in_message(error)
+            all_attributes = {name: value for name, value in all_attributes.items() if name == _TRACEBACK}
+        all_attributes = {**all_attributes, _LIBRARY: True}
     attributes = {}
-    for name, value in data.get("attributes", {}).items():
-        if (sent := _for_caller(value)) is not _STAYS:
+    for name, value in all_attributes.items():
+        if (sent := _for_caller(value, libraries)) is not _STAYS:
             attributes[name] = sent
     if hides_parameters(error):
         attributes.pop("params", None)
-    args = []
-    for value in data.get("args", ()):
-        sent = _for_caller(value)
-        args.append(_text_for(value, error) if sent is _STAYS else sent)
+    args: list[object] = []
+    if isinstance(error, _GROUP):
+        args = [error.message, [_describe(each, libraries, select) for each in error.exceptions]]
+    else:
+        for value in all_args:
+            sent = _for_caller(value, libraries)
+            args.append(_text_for(value, error) if sent is _STAYS else sent)
     return {"args": tuple(args), "attributes": select(attributes)}
 
 
-def _for_caller(value: object) -> object:
+def _arguments_in_message(error: BaseException) -> tuple[object, ...]:
+    """Return the arguments if the message shows them all, as it does an error number, and otherwise the message."""
+    message = (_printed(error) or "").encode(errors="replace").decode()
+    are_shown = all(type(each) in (str, int, float) and str(each) in message for each in error.args)
+    if are_shown and error.args:
+        return error.args
+    return (message,) if message else ()
+
+
+def _with_described_exceptions(value: object, libraries: Libraries) -> object:
+    """Describe the libraries' exceptions in lists, tuples and dicts. A serializer would write all their attributes."""
+    if isinstance(value, BaseException) and not isinstance(value, _GROUP) and _is_of_library(value, libraries):
+        return _describe(value, libraries)
+    if isinstance(value, dict):
+        return {key: _with_described_exceptions(item, libraries) for key, item in value.items()}
+    if isinstance(value, list | tuple):
+        items = [_with_described_exceptions(item, libraries) for item in value]
+        return items if isinstance(value, list) else tuple(items)
+    return value
+
+
+def _for_caller(value: object, libraries: Libraries) -> object:
     """Return an exception's argument or attribute as the caller gets it, or _STAYS if it must not be sent."""
+
+    def has_library_exception(value: object) -> bool:
+        return any(_is_of_library(each, libraries) for each in exceptions_in(value))
+
+    if has_library_exception(value):
+        with contextlib.suppress(RecursionError):
+            value = _with_described_exceptions(value, libraries)
+        if has_library_exception(value):  # It is inside a record, another exception or a cycle.
+            return _STAYS
     if has_foreign_objects(value):
         return _STAYS
     if not has_models(value):
@@ -133,18 +186,14 @@ def _encode(serializer: Serializer, described: object, server: str | None, typed
     return _values.dump(serializer, described)
 
 
-def _describe(error: BaseException, select: Callable[[dict[str, Any]], dict[str, Any]] = dict) -> object:
+def _describe(error: BaseException, libraries: Libraries, select: _Select = dict) -> object:
     if isinstance(error, tuple(getattr(serpent, "_special_classes_registry", ()))):
         return error  # the application has its own encoding for it
     data = serializers.SerializerBase.class_to_dict(error)
     if not data.get("__exception__"):
         return error
     cls = type(error)
-    data |= _own_parts(error, data, select)
-    if isinstance(error, _GROUP):
-        data["args"] = (error.message, [_describe(each, select) for each in error.exceptions])
-    elif cls.__module__.startswith("pydantic") and not error.args:
-        data["args"] = (str(error),)
+    data |= _own_parts(error, data, libraries, select)
     is_known_everywhere = cls.__module__ in ("builtins", "Pyro5.errors")
     if not is_known_everywhere:
         bases = [base for base in cls.__mro__ if issubclass(base, Exception) and base is not Exception]
@@ -153,7 +202,8 @@ def _describe(error: BaseException, select: Callable[[dict[str, Any]], dict[str,
     wraps_another = len(error.args) == 1 and isinstance(error.args[0], BaseException)
     if (wraps_another or not is_known_everywhere) and (message := _printed(error)) is not None:
         data["message"] = message.encode(errors="replace").decode()
-    if "classes" in data or getattr(error, "filename", None) is not None:
+    has_slots = "classes" in data or getattr(error, "filename", None) is not None
+    if has_slots and not _is_of_library(error, libraries):
         fields = {name: getattr(error, name) for name in _slots(cls) if hasattr(error, name)}
         fields = {name: os.fspath(value) if isinstance(value, PurePath) else value for name, value in fields.items()}
         if fields:
@@ -203,7 +253,7 @@ def load(serializer: Serializer, payload: bytes) -> BaseException:
 
 
 def with_remote_traceback(error: BaseException, server: object) -> BaseException:
-    lines = vars(error).get("_pyroTraceback")
+    lines = vars(error).get(_TRACEBACK)
     if lines and isinstance(lines, list | tuple) and error.__cause__ is None:
         text = _DISPATCH_FRAMES.sub("", "".join(map(str, lines)))
         cause = RemoteTraceback(f"on the server {server}\n{text.rstrip()}")

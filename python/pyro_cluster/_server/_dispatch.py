@@ -222,7 +222,8 @@ class Dispatcher:
             caller = ONEWAY_CALLER if oneway else connection
             if batch:
                 call._member = None  # its calls are counted one by one
-                parts = None if oneway else BatchEncoder(serializer, connection, bool(self._interceptors))
+                is_intercepted, libraries = bool(self._interceptors), self.interface.libraries
+                parts = None if oneway else BatchEncoder(serializer, connection, is_intercepted, libraries)
                 result = self._batch(call, target, args, caller, request, parts)
             elif oneway and method in self.interface.methods:
                 call._member = None
@@ -245,7 +246,7 @@ class Dispatcher:
         return error
 
     def encoder(self, codec: ServerCodec, connection: Connection) -> Encoder:
-        return Encoder(codec, connection, bool(self._interceptors))
+        return Encoder(codec, connection, bool(self._interceptors), self.interface.libraries)
 
     def reply(
         self,

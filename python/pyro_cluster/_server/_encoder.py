@@ -19,6 +19,7 @@ from .._codec import _packed, _remote_exceptions
 from .._codec._encoding import ServerCodec
 from .._codec._large import Pieces
 from .._codec._values import JSON, MARSHAL, MSGPACK, SERPENT, Serializer
+from .._libraries import Libraries
 from ._connection import Connection
 from ._containment import Raised, as_exception
 from ._failures import dump_exception, with_traceback
@@ -47,9 +48,10 @@ class Encoded:
 class Encoder:
     """Encodes the outcomes of calls, one call at a time, in the way that their request asks for."""
 
-    __slots__ = ("_codec", "_connection", "_is_intercepted", "_kept")
+    __slots__ = ("_codec", "_connection", "_is_intercepted", "_kept", "_libraries")
 
-    def __init__(self, codec: ServerCodec, connection: Connection, is_intercepted: bool) -> None:
+    def __init__(self, codec: ServerCodec, connection: Connection, is_intercepted: bool, libraries: Libraries) -> None:
+        self._libraries = libraries
         self._codec, self._connection, self._is_intercepted = codec, connection, is_intercepted
         self._kept: tuple[Exception, Encoded] | None = None
 
@@ -92,7 +94,7 @@ class Encoder:
 
     def _encode_exception(self, error: Exception) -> Encoded:
         server = self._connection.hidden_address()
-        return Encoded(dump_exception(self._codec.serializer, error, server, self._codec.is_typed))
+        return Encoded(dump_exception(self._codec.serializer, error, self._libraries, server, self._codec.is_typed))
 
 
 class BatchEncoder(Encoder):
@@ -119,7 +121,7 @@ class BatchEncoder(Encoder):
         return self._codec.dump_unpacked([_packed.expand(value)], annotations)
 
     def _encode_exception(self, error: Exception) -> Encoded:
-        described = _remote_exceptions.describe_for_batch(self._codec.serializer, error)
+        described = _remote_exceptions.describe_for_batch(self._codec.serializer, error, self._libraries)
         return self.result({"__class__": "Pyro5.core._ExceptionWrapper", "exception": described})
 
 

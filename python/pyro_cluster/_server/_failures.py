@@ -11,8 +11,11 @@ from Pyro5 import config, errors, protocol, serializers
 from Pyro5.callcontext import current_context
 
 from .._codec import _annotations, _codes, _remote_exceptions
+from .._libraries import Libraries
 from ._capacity import Overloaded, Pushback, ShuttingDown, Stalled
 from ._connection import reply_to
+
+_OF_THIS_PACKAGE = Libraries(object)  # for the errors that do not come from a method
 
 
 class MemberUnavailable(Exception):
@@ -98,7 +101,7 @@ def with_traceback(error: Exception) -> Exception:
 
 
 def failure(request: Any, error: Exception, annotations: Mapping[str, bytes] | None = None, flags: int = 0) -> bytes:
-    return exception_reply(request, dump_exception(serializer_of(request), error), annotations, flags)
+    return exception_reply(request, dump_exception(serializer_of(request), error, _OF_THIS_PACKAGE), annotations, flags)
 
 
 def exception_reply(request: Any, payload: bytes, annotations: Mapping[str, bytes] | None, flags: int = 0) -> bytes:
@@ -111,9 +114,11 @@ def exception_reply(request: Any, payload: bytes, annotations: Mapping[str, byte
         return reply_to(request, serializer_of(request).dumps(stand_in), annotations, flags)
 
 
-def dump_exception(serializer: Any, error: Exception, server: str | None = None, typed: bool = False) -> bytes:
+def dump_exception(
+    serializer: Any, error: Exception, libraries: Libraries, server: str | None = None, typed: bool = False
+) -> bytes:
     try:
-        return _remote_exceptions.dump(serializer, error, server, typed)
+        return _remote_exceptions.dump(serializer, error, libraries, server, typed)
     except Exception as reason:  # noqa: BLE001 - serializers raise all kinds
         return bytes(serializer.dumps(_stand_in_for(error, reason)))
 

@@ -9,6 +9,7 @@ import pyro_cluster as pc
 import pytest
 import typed_service
 from pyro_cluster._codec import _remote_exceptions
+from pyro_cluster._libraries import Libraries
 
 pytestmark = pytest.mark.faults
 
@@ -89,7 +90,7 @@ def test_the_parameters_that_sqlalchemy_hides_stay_at_the_server(hides):
 
     error = sqlalchemy.exc.StatementError("failed", "insert", ("s3cret",), None, hide_parameters=hides)
     for each in error, RuntimeError(error):
-        sent = _remote_exceptions.dump(Pyro5.serializers.serializers["serpent"], each, None, False)
+        sent = _remote_exceptions.dump(Pyro5.serializers.serializers["serpent"], each, Libraries(object))
         assert (b"s3cret" in sent) != hides
 
 

@@ -1,4 +1,4 @@
-"""What a server keeps to itself of a library: its inherited methods, and the contents of its exceptions."""
+"""What counts as a library, and that a server exposes no method that it inherits from one."""
 
 import collections
 import configparser
