@@ -107,7 +107,7 @@ func TestPipeEndsIfTheReachableNodesRefuseIt(t *testing.T) {
 	}
 }
 
-// Open connections outlast the removal of their secret, while the pipe's checks of the nodes are refused.
+// The pipe's file gets a wrong secret, so its checks of the nodes are refused while its open connection works.
 // This pipe needs 45 s for one batch, and another node is down.
 func TestPipeThatMakesProgressIgnoresRefusals(t *testing.T) {
 	tier.Long(t)
@@ -131,7 +131,7 @@ func TestPipeThatMakesProgressIgnoresRefusals(t *testing.T) {
 		return fmt.Sprint(must(t, "events", "replay", "orders", "--ns", ns, "--secret-file", nodeSecret) != "")
 	}
 	eventually(t, "the first line", "true", hasBegun)
-	writeFile(t, nodeSecret, strings.Repeat("b", 16))
+	writeFile(t, pipeSecret, strings.Repeat("b", 16))
 
 	code := <-pipe.code
 	if warnings := pipe.warnings(); code != env.ExitOK || strings.Contains(warnings, "no node accepts") {

@@ -32,10 +32,9 @@ expect: 1
 #tls-cert: /etc/pyro-cluster/clients.pem
 #tls-key: /etc/pyro-cluster/clients.key
 
-# On any host but localhost, clients must authenticate: with a certificate of this CA, or with a secret
-# from this file, which has one NAME:SECRET per line.
+# On any host but localhost, clients must authenticate: with a certificate of this CA, or with a secret.
+# For secrets, set secret-file to a file with one NAME:SECRET per line.
 #tls-client-ca: /etc/pyro-cluster/ca.pem
-#secret-file: /etc/pyro-cluster/secrets
 
 # Starts the node without that, or without certificates for the nodes. Anybody who reaches it can then
 # read and change all data.
