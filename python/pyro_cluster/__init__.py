@@ -52,6 +52,7 @@ from ._errors import (
     ValueChangedWarning,
 )
 from ._interceptor import Invocation
+from ._log_lines import install as _install_log_filter
 from ._server._atomic import atomic
 from ._server._context import CallInfo, current_call
 from ._server._expose import typed
@@ -104,3 +105,5 @@ __all__ = [
     "typed",
     "work",
 ]
+
+_install_log_filter()

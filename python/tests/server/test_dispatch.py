@@ -38,6 +38,9 @@ class Service:
     def fail(self):
         raise ValueError("no stock")
 
+    def reject(self, item):
+        raise ValueError(f"no such item: {item}") from KeyError(item)
+
     def unpack(self, blob):
         return blob.info, blob.deserialized()
 
@@ -181,6 +184,13 @@ def test_exceptions_are_logged_at_a_bounded_rate(listen, caplog, monkeypatch):
             proxy.fail()
     assert "in fail" in "".join(raised.value._pyroTraceback)
     assert caplog.text.count("it.fail raised ValueError") == caplog.text.count("in fail") == 1
+
+
+def test_a_caller_cannot_forge_a_line_of_the_log(listen, caplog):
+    with pytest.raises(ValueError, match="no such item"):
+        listen()().reject("a\nERROR forged\r\x1b[31m")
+    assert "\nValueError: no such item: a\n    ERROR forged\\r\\x1b[31m\n" in caplog.text
+    assert "\n\nThe above exception was the direct cause of the following exception:\n\nTraceback" in caplog.text
 
 
 @pytest.mark.parametrize("compression", [False, True])

@@ -129,6 +129,11 @@ def test_a_job_that_fails_is_logged_and_retried_and_stops_no_other(shared_cluste
     assert worker.finish() == [f"{job} {attempt}" for job in ("exits", "hopeless", "unreadable") for attempt in (1, 2)]
 
 
+def test_a_publisher_cannot_forge_a_line_of_the_log(shared_cluster, cluster, topic, start):
+    cluster.publish(topic, "no order", id="a\nERROR forged\x1b[31m")
+    start(shared_cluster, "plain", topic).wait_for(r"job a\nERROR forged\x1b[31m: attempt 1 has failed")
+
+
 def test_a_coroutine_that_nobody_awaits_fails_its_job(shared_cluster, cluster, topic, start):
     publish(cluster, topic, a="return")
     start(shared_cluster, "lambda", topic).wait_for("job a: attempt 1 has failed", "returned a coroutine")
