@@ -61,22 +61,25 @@ func (p *Proxy) LastCall() *Receipt { return p.last.Load() }
 // String returns a line for the call, and one for each attempt.
 func (r *Receipt) String() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s of %s: %v in %v", r.Method, r.Group, r.Outcome, short(r.Took))
+	fmt.Fprintf(&b, "%s of %s: %v in %v", oneLine.Replace(r.Method), oneLine.Replace(r.Group), r.Outcome, short(r.Took))
 	if r.Members > 0 {
 		fmt.Fprintf(&b, "; %d members known, as of %v before", r.Members, short(r.Age))
 	}
 	for i := range r.Tries {
 		t := &r.Tries[i]
-		fmt.Fprintf(&b, "\n  after %v: %s, %v in %v", short(t.After), address(t.Member), t.Outcome, short(t.Took))
+		fmt.Fprintf(&b, "\n  after %v: %s, %v in %v", short(t.After), oneLine.Replace(address(t.Member)), t.Outcome, short(t.Took))
 		if t.Connect > 0 {
 			fmt.Fprintf(&b, " (%v to connect)", short(t.Connect))
 		}
 		if t.Err != nil {
-			fmt.Fprintf(&b, ": %v", t.Err)
+			fmt.Fprintf(&b, ": %s", oneLine.Replace(t.Err.Error()))
 		}
 	}
 	return b.String()
 }
+
+// oneLine keeps a name or a remote error from adding a line that looks like an attempt.
+var oneLine = strings.NewReplacer("\n", `\n`, "\r", `\r`)
 
 // LogValue implements [slog.LogValuer].
 func (r *Receipt) LogValue() slog.Value {

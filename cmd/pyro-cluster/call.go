@@ -23,6 +23,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/jsonext"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/escape"
 )
 
 // callFlags are the flags of one call.
@@ -115,7 +116,7 @@ func (f *callFlags) run(e *env.Env, cmd *cobra.Command, args []string) error {
 	var receipt failover.Receipt
 	err = f.call(failover.WithReceipt(calling, &receipt), cmd.OutOrStdout(), e, target.Name, members, member, values)
 	if f.receipt {
-		fmt.Fprintln(cmd.ErrOrStderr(), &receipt)
+		io.WriteString(cmd.ErrOrStderr(), escape.String(receipt.String())+"\n")
 	}
 	if errors.Is(err, python.AttributeError) {
 		if d, failed := describeGroup(ctx, e, target, f); failed == nil && !d.has(member, f.attr) {

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/escape"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -46,7 +47,7 @@ func newClusterLeader(e *env.Env) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return e.Print(cmd.OutOrStdout(), leader, func(w io.Writer) { fmt.Fprintln(w, leader.PyroAddress) })
+				return e.Print(cmd.OutOrStdout(), leader, func(w io.Writer) { escape.Fprintln(w, leader.PyroAddress) })
 			})
 		},
 	}
@@ -107,7 +108,7 @@ accepted again, so it can only rejoin with an empty data directory. The removal 
 				if err := c.RemoveNode(ctx, args[0]); err != nil {
 					return err
 				}
-				return e.Print(cmd.OutOrStdout(), map[string]string{"removed": args[0]}, func(w io.Writer) { fmt.Fprintf(w, "removed %s\n", args[0]) })
+				return e.Print(cmd.OutOrStdout(), map[string]string{"removed": args[0]}, func(w io.Writer) { escape.Fprintf(w, "removed %s\n", args[0]) })
 			})
 		},
 	}
@@ -127,7 +128,7 @@ minutes is signed in with your permissions.`,
 				if err != nil {
 					return err
 				}
-				return e.Print(cmd.OutOrStdout(), map[string]string{"url": url}, func(w io.Writer) { fmt.Fprintln(w, url) })
+				return e.Print(cmd.OutOrStdout(), map[string]string{"url": url}, func(w io.Writer) { escape.Fprintln(w, url) })
 			})
 		},
 	}

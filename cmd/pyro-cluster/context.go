@@ -15,6 +15,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/escape"
 )
 
 // contexts is the content of the contexts file.  A context is a set of [env.ConnectionFlags].  It holds the
@@ -107,14 +108,14 @@ func printDone(e *env.Env, cmd *cobra.Command, done, name string, current bool) 
 	if current {
 		for _, v := range []string{env.VariablePrefix + "NS", env.VariablePrefix + "CONTEXT", "PYRO_NS_HOST", "PYRO_NS_PORT"} {
 			if value := e.Machine.Variables[v]; value != "" {
-				fmt.Fprintf(cmd.ErrOrStderr(), "%s is set (%s) and counts more than the current context\n", v, value)
+				escape.Fprintf(cmd.ErrOrStderr(), "%s is set (%s) and counts more than the current context\n", v, value)
 			}
 		}
 	}
 	return e.Print(cmd.OutOrStdout(), map[string]string{done: name}, func(w io.Writer) {
-		fmt.Fprintf(w, "%s %s\n", done, name)
+		escape.Fprintf(w, "%s %s\n", done, name)
 		if done == "added" && !current {
-			fmt.Fprintf(w, "make it the current one with \"pyro-cluster context use %s\"\n", display.ShellWord(name))
+			escape.Fprintf(w, "make it the current one with \"pyro-cluster context use %s\"\n", display.ShellWord(name))
 		}
 	})
 }

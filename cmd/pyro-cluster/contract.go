@@ -10,6 +10,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/escape"
 )
 
 func newContract(e *env.Env) *cobra.Command {
@@ -46,7 +47,7 @@ func newContractShow(e *env.Env, f *callFlags) *cobra.Command {
 			return e.Print(cmd.OutOrStdout(), rows, func(w io.Writer) {
 				fmt.Fprint(w, "METHOD\tCONTRACT\n")
 				for _, r := range rows {
-					fmt.Fprintf(w, "%s\t%s\n", r.Method, r.Contract)
+					escape.Fprintf(w, "%s\t%s\n", r.Method, r.Contract)
 				}
 			})
 		},
@@ -80,7 +81,7 @@ exits with 1 if it finds any. Use it to compare a new version of a server with t
 			rows := compareContracts(a.meta, b.meta)
 			err = e.Print(cmd.OutOrStdout(), rows, func(w io.Writer) {
 				for _, r := range rows {
-					fmt.Fprintf(w, "%s\t%s\t%s\n", r.Method, contractOrNone(r.A), contractOrNone(r.B))
+					escape.Fprintf(w, "%s\t%s\t%s\n", r.Method, contractOrNone(r.A), contractOrNone(r.B))
 				}
 			})
 			if err == nil && len(rows) > 0 {

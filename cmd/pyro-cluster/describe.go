@@ -16,6 +16,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/escape"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/introspect"
 )
 
@@ -160,7 +161,7 @@ func (d *described) write(w io.Writer) {
 	if d.details != nil && d.details.Class != "" {
 		class = " (" + env.Printable(d.details.Class) + ")"
 	}
-	fmt.Fprintf(w, "%s%s at %s\n", d.name, class, from)
+	escape.Fprintf(w, "%s%s at %s\n", d.name, class, from)
 	if d.details != nil && d.details.Doc != "" {
 		writeIndented(w, d.details.Doc)
 	}
@@ -179,13 +180,13 @@ func (d *described) write(w io.Writer) {
 		if len(notes) > 0 {
 			signature += "  [" + strings.Join(notes, ", ") + "]"
 		}
-		fmt.Fprintf(w, "  %s%s\n", m.Name, env.Printable(signature))
+		escape.Fprintf(w, "  %s%s\n", m.Name, env.Printable(signature))
 		if m.Doc != "" {
 			writeIndented(w, m.Doc)
 		}
 	}
 	if len(d.meta.Attrs) > 0 {
-		fmt.Fprintf(w, "\nAttributes:\n  %s\n", strings.Join(d.meta.Attrs, ", "))
+		escape.Fprintf(w, "\nAttributes:\n  %s\n", strings.Join(d.meta.Attrs, ", "))
 	}
 	if d.isReplicated() {
 		fmt.Fprint(w, "\nThe nodes do not know the parameters.  Describe a member from \"pyro-cluster replicate status\", or see the web UI.\n")

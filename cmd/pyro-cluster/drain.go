@@ -12,6 +12,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/escape"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
@@ -87,7 +88,7 @@ func drain(e *env.Env, cmd *cobra.Command, method, node string) error {
 		case err != nil:
 			return err
 		}
-		return e.Print(cmd.OutOrStdout(), map[string]string{method + "ed": node}, func(w io.Writer) { fmt.Fprintf(w, "%sed %s\n", method, node) })
+		return e.Print(cmd.OutOrStdout(), map[string]string{method + "ed": node}, func(w io.Writer) { escape.Fprintf(w, "%sed %s\n", method, node) })
 	})
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/escape"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -151,10 +152,10 @@ func leave(e *env.Env, cmd *cobra.Command, group, member string) error {
 			return env.Fail(env.ExitNotFound, fmt.Errorf("group %s has no member %s", group, member), hint)
 		}
 		if after := healthOf(ctx, c, group); before.Primary && !after.Primary && after.Members > 0 {
-			fmt.Fprintf(cmd.ErrOrStderr(), "warning: no member of %s asks for active/standby any more, so all its members get calls\n", group)
+			escape.Fprintf(cmd.ErrOrStderr(), "warning: no member of %s asks for active/standby any more, so all its members get calls\n", group)
 		}
 		value := map[string]string{"group": group, "member": member}
-		return e.Print(cmd.OutOrStdout(), value, func(w io.Writer) { fmt.Fprintf(w, "%s left %s\n", member, group) })
+		return e.Print(cmd.OutOrStdout(), value, func(w io.Writer) { escape.Fprintf(w, "%s left %s\n", member, group) })
 	})
 }
 
@@ -165,13 +166,13 @@ func leaveDead(e *env.Env, cmd *cobra.Command, group string) error {
 			return err
 		}
 		if kept, ok := keptForStyle(ctx, c, group); ok {
-			fmt.Fprintf(cmd.ErrOrStderr(), "the dead member %s stays, because no other asks for active/standby\n", kept)
+			escape.Fprintf(cmd.ErrOrStderr(), "the dead member %s stays, because no other asks for active/standby\n", kept)
 		}
 		value := struct {
 			Group string `json:"group"`
 			Left  int    `json:"left"`
 		}{group, n}
-		return e.Print(cmd.OutOrStdout(), value, func(w io.Writer) { fmt.Fprintf(w, "%s left %s\n", display.Count(n, "dead member"), group) })
+		return e.Print(cmd.OutOrStdout(), value, func(w io.Writer) { escape.Fprintf(w, "%s left %s\n", display.Count(n, "dead member"), group) })
 	})
 }
 

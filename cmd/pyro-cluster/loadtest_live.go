@@ -199,7 +199,7 @@ func (l *live) draw() {
 		fmt.Fprintf(&b, "\x1b[%dA", l.drawn) // move the cursor up
 	}
 	for _, line := range lines {
-		fmt.Fprintf(&b, "\r%s\x1b[K\n", cut(escape.String(line), width-1)) // \x1b[K erases the rest of the old line
+		fmt.Fprintf(&b, "\r%s\x1b[K\n", cut(escape.Line(line), width-1)) // \x1b[K erases the rest of the old line
 	}
 	l.drawn = len(lines)
 	io.WriteString(l.out, b.String())
@@ -214,7 +214,7 @@ func cut(line string, width int) string {
 // say prints a permanent line below the current block.
 func (l *live) say(format string, args ...any) {
 	l.drawn = 0
-	fmt.Fprintln(l.out, escape.String(fmt.Sprintf(format, args...)))
+	fmt.Fprintln(l.out, escape.Line(fmt.Sprintf(format, args...)))
 }
 
 // end writes what is still queued, so that the report comes after it.

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"fmt"
 	"io"
 	"slices"
 	"strconv"
@@ -9,6 +8,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/escape"
 	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/report"
 )
 
@@ -47,7 +47,7 @@ func warnOfRepeatedFlags(w io.Writer, flags *pflag.FlagSet) {
 		for _, text := range given[:len(given)-1] {
 			ignored = append(ignored, strconv.Quote(text))
 		}
-		fmt.Fprintf(w, "warning: only the last --%s counts; ignored: %s\n", name, strings.Join(ignored, ", "))
+		escape.Fprintf(w, "warning: only the last --%s counts; ignored: %s\n", name, strings.Join(ignored, ", "))
 	}
 }
 

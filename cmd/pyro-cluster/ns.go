@@ -19,6 +19,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/errcode"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/escape"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/exports"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
@@ -143,7 +144,7 @@ func newNSLookup(e *env.Env) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return e.Print(cmd.OutOrStdout(), rowOf(entry), func(w io.Writer) { fmt.Fprintln(w, entry.URI) })
+				return e.Print(cmd.OutOrStdout(), rowOf(entry), func(w io.Writer) { escape.Fprintln(w, entry.URI) })
 			})
 		},
 	}
@@ -213,7 +214,7 @@ func register(e *env.Env, cmd *cobra.Command, name, address string, ttl time.Dur
 		return c.Register(ctx, name, uri, opts)
 	}, func() error {
 		row := nameRow{name, uri.String(), append([]string{}, opts.Tags...)}
-		return e.Print(cmd.OutOrStdout(), row, func(w io.Writer) { fmt.Fprintf(w, "registered %s\n", name) })
+		return e.Print(cmd.OutOrStdout(), row, func(w io.Writer) { escape.Fprintf(w, "registered %s\n", name) })
 	})
 }
 
@@ -325,7 +326,7 @@ func (rm remover) confirmRemoval(q naming.Query) error {
 	} else if found == 0 {
 		return nil
 	}
-	fmt.Fprintf(rm.cmd.ErrOrStderr(), "remove %s? [y/N] ", what)
+	escape.Fprintf(rm.cmd.ErrOrStderr(), "remove %s? [y/N] ", what)
 	answer, err := bufio.NewReader(rm.cmd.InOrStdin()).ReadString('\n')
 	if err != nil {
 		fmt.Fprintln(rm.cmd.ErrOrStderr()) // the input ended without a newline, so finish the prompt's line
@@ -373,7 +374,7 @@ func newNSSetMetadata(e *env.Env) *cobra.Command {
 					Name string   `json:"name"`
 					Tags []string `json:"tags"`
 				}{name, append([]string{}, tags...)}
-				return e.Print(cmd.OutOrStdout(), value, func(w io.Writer) { fmt.Fprintf(w, "%s has %s\n", name, display.Count(len(tags), "tag")) })
+				return e.Print(cmd.OutOrStdout(), value, func(w io.Writer) { escape.Fprintf(w, "%s has %s\n", name, display.Count(len(tags), "tag")) })
 			})
 		},
 	}
@@ -454,7 +455,7 @@ already running and declares contracts for its methods.`,
 				return err
 			}, func() error {
 				value := map[string]string{"group": args[0], "member": member}
-				return e.Print(cmd.OutOrStdout(), value, func(w io.Writer) { fmt.Fprintln(w, member) })
+				return e.Print(cmd.OutOrStdout(), value, func(w io.Writer) { escape.Fprintln(w, member) })
 			})
 		},
 	}

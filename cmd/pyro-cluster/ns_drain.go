@@ -10,6 +10,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/errcode"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/escape"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -50,7 +51,7 @@ func setDrained(e *env.Env, drained bool, said string) func(*cobra.Command, []st
 				return env.Fail(env.ExitNotFound, fmt.Errorf("group %s has no member %s", group, member), hint)
 			}
 			value := map[string]any{"group": group, "member": member, "drained": drained}
-			return e.Print(cmd.OutOrStdout(), value, func(w io.Writer) { fmt.Fprintln(w, member, said) })
+			return e.Print(cmd.OutOrStdout(), value, func(w io.Writer) { escape.Fprintln(w, member, said) })
 		})
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/textfile"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/escape"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -243,6 +244,6 @@ func (im importer) printRegistered(w io.Writer, r nameRow) error {
 	if im.env.IsJSON() {
 		return json.NewEncoder(w).Encode(r)
 	}
-	_, err := fmt.Fprintf(w, "registered %s\n", r.Name)
+	_, err := escape.Fprintf(w, "registered %s\n", r.Name)
 	return err
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/escape"
 )
 
 // stoppedRow is the data directory of a stopped node as it is printed.
@@ -79,7 +80,7 @@ Exit codes:
 				return err
 			}
 			for _, note := range s.Notes() {
-				fmt.Fprintln(cmd.ErrOrStderr(), note)
+				escape.Fprintln(cmd.ErrOrStderr(), note)
 			}
 			return nil
 		},
@@ -192,10 +193,10 @@ func (r *recovery) explain() string {
 	var b strings.Builder
 	chosen := r.Directories[slices.IndexFunc(r.Directories, func(d stoppedRow) bool { return d.Dir == r.Chosen })]
 	if len(r.Directories) > 1 {
-		fmt.Fprintf(&b, "%s has the latest entry.\n", r.Chosen)
+		escape.Fprintf(&b, "%s has the latest entry.\n", r.Chosen)
 	}
 	if r.BadSegments > 0 {
-		fmt.Fprintf(&b, "%s lacks %d files of events, or parts of them.  Those events are lost.\n", r.Chosen, r.BadSegments)
+		escape.Fprintf(&b, "%s lacks %d files of events, or parts of them.  Those events are lost.\n", r.Chosen, r.BadSegments)
 	}
 	switch {
 	case r.Complete && r.BadSegments > 0:
@@ -204,13 +205,13 @@ func (r *recovery) explain() string {
 		b.WriteString("Nothing that was acknowledged is lost: these directories are those of a quorum.  If their machines run, start the nodes instead, and the cluster goes on.\n")
 	default:
 		since := cmp.Or(chosen.written(), "its last snapshot")
-		fmt.Fprintf(&b, "At most lost: what was acknowledged after %s.  Only %s can have it.\n", since, strings.Join(r.Missing, ", "))
+		escape.Fprintf(&b, "At most lost: what was acknowledged after %s.  Only %s can have it.\n", since, strings.Join(r.Missing, ", "))
 	}
 	if r.DryRun {
 		b.WriteString("Nothing was changed.\n")
 		return b.String()
 	}
-	fmt.Fprintf(&b, `%s is now that of node %s, the first of the new cluster %s.  The old data is in %s.
+	escape.Fprintf(&b, `%s is now that of node %s, the first of the new cluster %s.  The old data is in %s.
 Start it with "pyro-cluster server --data-dir %s".  Give all other nodes empty directories, and its address in --join.
 `, r.Chosen, r.Node, r.Cluster, r.OldData, display.ShellWord(filepath.ToSlash(r.Chosen)))
 	return b.String()

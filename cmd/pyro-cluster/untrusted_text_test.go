@@ -71,6 +71,31 @@ func TestControlsAreEscaped(t *testing.T) {
 	}
 }
 
+func TestLineBreaksAreEscaped(t *testing.T) {
+	t.Parallel()
+	node := start(t, oneNode(t.TempDir())...)
+	uri := uriOf(t, node.line("URI = "))
+	node.line("ready")
+	ns := join(uri.Host, uri.Port)
+	object := serveControls(t).String()
+	const name, group, member = "name\nforged", "group\r\nforged", "member\nforged"
+	for _, args := range [][]string{
+		{"ns", "register", name, object},
+		{"ns", "list"},
+		{"call", "PYRONAME:" + name, "text\nforged", "--explain"},
+		{"ns", "join", group, object, "--member", member},
+		{"ns", "join", group, object, "--member", "other"},
+		{"ns", "drain", group, member, "--force"},
+		{"ns", "leave", group, member},
+	} {
+		r := cli(t, append(args, "--ns", ns)...)
+		isForged := strings.Contains("\n"+r.stdout+"\n"+r.stderr, "\nforged")
+		if isForged || r.code == env.ExitUsage {
+			t.Errorf("%q: got %q and %q, want no line that begins within a name", args, r.stdout, r.stderr)
+		}
+	}
+}
+
 func TestConfigShowHidesCredentials(t *testing.T) {
 	t.Parallel()
 	for value, want := range map[string]string{

@@ -18,6 +18,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/textfile"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/escape"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/authn"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
@@ -60,7 +61,7 @@ func newKeygen(e *env.Env) *cobra.Command {
 			if err := writeNew(args[0]+".pub", []byte(key.Line()), 0o644); err != nil {
 				return err
 			}
-			fmt.Fprintf(cmd.OutOrStdout(), "wrote %s.key, which only you should have, and %s.pub\n", args[0], args[0])
+			escape.Fprintf(cmd.OutOrStdout(), "wrote %s.key, which only you should have, and %s.pub\n", args[0], args[0])
 			return nil
 		},
 	}, "ns", "output", "timeout")
@@ -167,7 +168,7 @@ func newSend(e *env.Env) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return e.Print(cmd.OutOrStdout(), map[string]string{"sent": id}, func(w io.Writer) { fmt.Fprintln(w, id) })
+				return e.Print(cmd.OutOrStdout(), map[string]string{"sent": id}, func(w io.Writer) { escape.Fprintln(w, id) })
 			})
 		},
 	}

@@ -23,6 +23,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/textfile"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/escape"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/authn"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
@@ -122,7 +123,7 @@ func serveHost(e *env.Env, cmd *cobra.Command, name, address, clientCA string, o
 	}
 	served := make(chan error, 1)
 	go func() { served <- d.Serve(context.WithoutCancel(cmd.Context())) }()
-	fmt.Fprintln(cmd.OutOrStdout(), "serving", uri)
+	escape.Fprintln(cmd.OutOrStdout(), "serving", uri)
 	err = host.Run(cmd.Context(), uri)
 	return errors.Join(err, d.Close(), <-served)
 }

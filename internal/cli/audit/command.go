@@ -11,6 +11,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/versions"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/escape"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/audit"
 )
 
@@ -47,7 +48,7 @@ with the output of a later run.`,
 					fmt.Fprintln(w, "no lines")
 					return
 				}
-				fmt.Fprintf(w, "%d lines, numbers %d to %d, none missing in between\nchain %s\n", s.Lines, s.First, s.Last, s.Chain)
+				escape.Fprintf(w, "%d lines, numbers %d to %d, none missing in between\nchain %s\n", s.Lines, s.First, s.Last, s.Chain)
 			})
 		},
 	})

@@ -18,6 +18,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/escape"
 )
 
 // Command returns the command "backup".
@@ -64,7 +65,7 @@ device, it streams the backup, so check the exit code to be sure that the backup
 				Lost []cluster.LostEvents `json:"lost"`
 			}{args[0], info.Size, info.Lost}
 			reportLost(cmd, info)
-			return e.Print(summary, value, func(w io.Writer) { fmt.Fprintf(w, "saved %s, %s\n", args[0], display.Count(int(info.Size), "byte")) })
+			return e.Print(summary, value, func(w io.Writer) { escape.Fprintf(w, "saved %s, %s\n", args[0], display.Count(int(info.Size), "byte")) })
 		},
 	}
 	cmd.Flags().BoolVar(&noEvents, "no-events", false, "omit the events of durable topics: the topics are empty after a restore, but replicated objects keep their state")
@@ -203,7 +204,7 @@ REVISION is the number of changes since the cluster was created.  The second tab
 					fmt.Fprintln(w, "\nThe backup was saved without events.")
 				}
 				if len(r.WithoutState) > 0 {
-					fmt.Fprintf(w, "It lacks the state of %s.\n", strings.Join(r.WithoutState, ", "))
+					escape.Fprintf(w, "It lacks the state of %s.\n", strings.Join(r.WithoutState, ", "))
 				}
 			})
 		},
@@ -273,7 +274,7 @@ cannot join the new one.
 				WithoutState []string `json:"without_state"`
 			}{dir, id.Cluster, id.Node, b.View.Count(), len(topicsOf(b.View)), reportMissingStates(cmd, b.View)}
 			return e.Print(cmd.OutOrStdout(), value, func(w io.Writer) {
-				fmt.Fprintf(w, "restored %s and %s to %s: node %s of the new cluster %s\n", display.Count(value.Names, "name"), display.Count(value.Topics, "durable topic"), dir, id.Node, id.Cluster)
+				escape.Fprintf(w, "restored %s and %s to %s: node %s of the new cluster %s\n", display.Count(value.Names, "name"), display.Count(value.Topics, "durable topic"), dir, id.Node, id.Cluster)
 			})
 		},
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/escape"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
@@ -38,7 +39,7 @@ func reportMissingStates(cmd *cobra.Command, v *fsm.View) []string {
 	objects := []string{}
 	warn := func(object, consequence string) {
 		objects = append(objects, object)
-		fmt.Fprintf(cmd.ErrOrStderr(), "the backup lacks the state of the replicated object %s: %s\n", object, consequence)
+		escape.Fprintf(cmd.ErrOrStderr(), "the backup lacks the state of the replicated object %s: %s\n", object, consequence)
 	}
 	for t := range v.Topics(naming.ReplicatedPrefix) {
 		if t.Last > 0 && t.First > t.Last {

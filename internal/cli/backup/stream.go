@@ -2,7 +2,6 @@ package backup
 
 import (
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -52,7 +51,7 @@ func warnOfFutureBackups(stderr io.Writer, dir string) {
 	entries, _ := os.ReadDir(dir) // backups.Newest reports the error
 	for _, e := range entries {
 		if backupname.IsFromFuture(e.Name()) {
-			fmt.Fprintf(stderr, "warning: %s has a name from the future, so check this machine's clock; the backup with the highest revision is used\n",
+			escape.Fprintf(stderr, "warning: %s has a name from the future, so check this machine's clock; the backup with the highest revision is used\n",
 				filepath.Join(dir, e.Name()))
 		}
 	}
@@ -73,7 +72,7 @@ func withBackupFile(cmd *cobra.Command, path string, use func(file string) error
 			if err != nil {
 				return env.FileError(err)
 			}
-			fmt.Fprintln(cmd.ErrOrStderr(), "the newest backup is", newest)
+			escape.Fprintln(cmd.ErrOrStderr(), "the newest backup is", newest)
 			return use(newest)
 		}
 		f, err := os.Open(path)

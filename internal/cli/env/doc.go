@@ -32,7 +32,8 @@
 //   - Read the Env only in Args and RunE.  The flags are not parsed yet when the function runs.
 //   - Connect with [Env.WithClient], [Env.WithEvents] or [Env.ObjectProxy].  A command that needs no cluster says
 //     so with [Offline], and [Without] refuses single global flags.
-//   - Print with [Env.Print], which obeys --output and escapes control characters.
+//   - Print with [Env.Print], which obeys --output and escapes control characters.  It keeps line breaks, so write
+//     each line with [Row], escape.Fprintf or escape.Fprintln, which escape those in their arguments.
 //   - Return errors, and never exit.  [Classify] knows the exit codes of the libraries' errors.  [Fail] and
 //     [UsageError] give another error its code, and a hint that says what to do.
 package env

@@ -21,6 +21,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/backup"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/escape"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -277,7 +278,7 @@ func (i *importer) refuse(name, is string) {
 	defer i.mu.Unlock()
 	i.leftAlone[name] = true
 	i.Refused++
-	fmt.Fprintf(i.cmd.ErrOrStderr(), "%s is %s\n", strings.Join(strings.Fields(name), " "), is)
+	escape.Fprintf(i.cmd.ErrOrStderr(), "%s is %s\n", strings.Join(strings.Fields(name), " "), is)
 }
 
 // importWorkers is the number of groups that are created concurrently, so that the name server can

@@ -22,6 +22,13 @@ import (
 // exportVersion is the newest format of a line that this program reads.
 const exportVersion = 1
 
+// maxImportBytes bounds the input, which is checked as a whole in memory.  It fits about two million names.
+const maxImportBytes = 256 << 20
+
+func importTooLarge(path, hint string) error {
+	return env.Fail(env.ExitFailed, fmt.Errorf("%s has more than %d MiB, the limit for an import", path, maxImportBytes>>20), hint)
+}
+
 // readImport reads a file in either format; "-" is standard input.
 func readImport(in io.Reader, path string) ([]exportRow, error) {
 	if path == "-" {
@@ -29,6 +36,9 @@ func readImport(in io.Reader, path string) ([]exportRow, error) {
 	} else {
 		// Looking at the first bytes of a pipe would consume them.
 		if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() && pyrodb.Is(path) {
+			if info.Size() > maxImportBytes {
+				return nil, importTooLarge(path, `start its name server, and import what "pyro-cluster ns export" prints for it`)
+			}
 			return readStock(path)
 		}
 		f, err := os.Open(path)
@@ -38,7 +48,10 @@ func readImport(in io.Reader, path string) ([]exportRow, error) {
 		defer f.Close()
 		in = f
 	}
-	content, err := io.ReadAll(in)
+	content, err := textfile.ReadAtMost(in, maxImportBytes)
+	if errors.Is(err, textfile.ErrTooLarge) {
+		return nil, importTooLarge(path, "split it between two lines, and import each part")
+	}
 	if err != nil {
 		return nil, err
 	}

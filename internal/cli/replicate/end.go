@@ -13,6 +13,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/escape"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/conductor"
 )
 
@@ -61,15 +62,15 @@ ends it.  In primary mode, the members that still respond get the saved state to
 			}
 			if err != nil {
 				if file != "" { // the object may have ended all the same
-					fmt.Fprintln(cmd.ErrOrStderr(), "saved its state to", file)
+					escape.Fprintln(cmd.ErrOrStderr(), "saved its state to", file)
 					warnOfSuspension(cmd, name)
 				}
 				return err
 			}
 			return e.Print(cmd.OutOrStdout(), result, func(w io.Writer) {
-				fmt.Fprintln(w, "ended", name)
+				escape.Fprintln(w, "ended", name)
 				if file != "" {
-					fmt.Fprintln(w, "saved its state to", file)
+					escape.Fprintln(w, "saved its state to", file)
 				}
 			})
 		},
@@ -109,7 +110,7 @@ func isOfPackage(e *env.Env, cmd *cobra.Command, name string) (bool, error) {
 // warnOfSuspension warns that the object may be left suspended.  An interrupted "replicate end", as
 // by Ctrl-C, cannot know how far it got.
 func warnOfSuspension(cmd *cobra.Command, name string) {
-	fmt.Fprintf(cmd.ErrOrStderr(), "%s may be suspended: repeat this command, or start it again with \"pyro-cluster replicate resume %s\"\n", name, display.ShellWord(name))
+	escape.Fprintf(cmd.ErrOrStderr(), "%s may be suspended: repeat this command, or start it again with \"pyro-cluster replicate resume %s\"\n", name, display.ShellWord(name))
 }
 
 // rescue suspends an object and writes its state.  It returns the path, or "" if there is no state.

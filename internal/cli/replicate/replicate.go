@@ -20,6 +20,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/escape"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/conductor"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
 )
@@ -107,7 +108,7 @@ replicate again with the same NAME.  To change the mode, run it again with --mod
 			}
 			return e.Print(cmd.OutOrStdout(), names, func(w io.Writer) {
 				for _, name := range names {
-					fmt.Fprintln(w, name)
+					escape.Fprintln(w, name)
 				}
 			})
 		},
@@ -184,18 +185,18 @@ func printStatus(e *env.Env, cmd *cobra.Command, method string, args ...any) err
 			if m.Primary {
 				state += ", primary"
 			}
-			fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%s\n", m.URI, state, m.Since.Format(time.RFC3339), m.Behind, display.ErrorText(m.Trouble))
+			escape.Fprintf(w, "%s\t%s\t%s\t%d\t%s\n", m.URI, state, m.Since.Format(time.RFC3339), m.Behind, display.ErrorText(m.Trouble))
 		}
 		if primary, isHung := s.HungPrimary(); isHung {
-			fmt.Fprintf(w, "the primary %s seems hung: restart it if it is frozen.  If a call keeps it busy, \"pyro-cluster replicate skip %s\" drops that call\n", primary.URI, display.ShellWord(s.Object))
+			escape.Fprintf(w, "the primary %s seems hung: restart it if it is frozen.  If a call keeps it busy, \"pyro-cluster replicate skip %s\" drops that call\n", primary.URI, display.ShellWord(s.Object))
 		} else if b := s.Blocked; b != nil {
-			fmt.Fprintf(w, "a call of %s has blocked the object since %s: \"pyro-cluster replicate skip %s\" drops it\n", b.Method, b.Since.Format(time.RFC3339), display.ShellWord(s.Object))
+			escape.Fprintf(w, "a call of %s has blocked the object since %s: \"pyro-cluster replicate skip %s\" drops it\n", b.Method, b.Since.Format(time.RFC3339), display.ShellWord(s.Object))
 		}
 		if waiting := s.Waiting; waiting != nil {
-			fmt.Fprintf(w, "committed events wait (%d), because %s.  %s\n", waiting.Count, waiting.Reason, waiting.Remedy)
+			escape.Fprintf(w, "committed events wait (%d), because %s.  %s\n", waiting.Count, waiting.Reason, waiting.Remedy)
 		}
 		for _, note := range s.Notes {
-			fmt.Fprintln(w, "note:", note)
+			escape.Fprintln(w, "note:", note)
 		}
 		for _, note := range []struct {
 			say  bool
@@ -211,7 +212,7 @@ func printStatus(e *env.Env, cmd *cobra.Command, method string, args ...any) err
 			{len(s.Different) > 0, "methods that members answered differently: " + strings.Join(s.Different, ", ")},
 		} {
 			if note.say {
-				fmt.Fprintln(w, note.text)
+				escape.Fprintln(w, note.text)
 			}
 		}
 	})

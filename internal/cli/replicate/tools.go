@@ -13,7 +13,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/textfile"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/escape"
 )
 
 // inParts is the argument of the method state that allows a Cursor in the answer.
@@ -68,7 +70,7 @@ func readState(e *env.Env, cmd *cobra.Command, name string) (s *savedState, err 
 // warnIfStale says so if s, which may be nil, is not the latest state.
 func (s *savedState) warnIfStale(cmd *cobra.Command) {
 	if s != nil && s.Trouble != "" {
-		fmt.Fprintf(cmd.ErrOrStderr(), "this is the last saved state, and the log has %d later calls: %s\n", len(s.Calls), s.Trouble)
+		escape.Fprintf(cmd.ErrOrStderr(), "this is the last saved state, and the log has %d later calls: %s\n", len(s.Calls), s.Trouble)
 	}
 }
 
@@ -115,6 +117,18 @@ func newState(e *env.Env) *cobra.Command {
 	return cmd
 }
 
+// maxWholeBytes bounds a state file that is not in parts.  It travels in one request, and no node takes a larger one.
+const maxWholeBytes = 64 << 20
+
+func readWhole(file io.Reader, path string) ([]byte, error) {
+	data, err := textfile.ReadAtMost(file, maxWholeBytes)
+	if errors.Is(err, textfile.ErrTooLarge) {
+		err = fmt.Errorf("%s has more than %d MiB, the limit for a state without tables", path, maxWholeBytes>>20)
+		return nil, env.Fail(env.ExitFailed, err, "if it is the right file, restore a backup of the cluster instead")
+	}
+	return data, err
+}
+
 func newLoad(e *env.Env) *cobra.Command {
 	var discard bool
 	var backup string
@@ -139,7 +153,7 @@ up neither in the backup file nor in the new state.`,
 			file := bufio.NewReader(f)
 			isInParts := hasParts(file)
 			if !isInParts {
-				if data, err = io.ReadAll(file); err != nil {
+				if data, err = readWhole(file, args[1]); err != nil {
 					return err
 				}
 			}
@@ -152,7 +166,7 @@ up neither in the backup file nor in the new state.`,
 				if err := writeState(e, cmd, name, present, backup); err != nil {
 					return fmt.Errorf("save the present state: %w", err)
 				}
-				fmt.Fprintln(cmd.ErrOrStderr(), "saved the present state to", backup)
+				escape.Fprintln(cmd.ErrOrStderr(), "saved the present state to", backup)
 			}
 			if isInParts {
 				return loadParts(e, cmd, name, file)
@@ -189,7 +203,7 @@ func newSkip(e *env.Env) *cobra.Command {
 			if err := call(e, cmd, "skip", &method, args[0]); err != nil {
 				return err
 			}
-			return e.Print(cmd.OutOrStdout(), map[string]string{"skipped": method}, func(w io.Writer) { fmt.Fprintln(w, "skipped a call of", method) })
+			return e.Print(cmd.OutOrStdout(), map[string]string{"skipped": method}, func(w io.Writer) { escape.Fprintln(w, "skipped a call of", method) })
 		},
 	}
 }

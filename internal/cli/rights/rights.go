@@ -15,6 +15,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/acl"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/textfile"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/escape"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
@@ -100,7 +101,7 @@ func readRules(cmd *cobra.Command, file string) (string, error) {
 func warn(cmd *cobra.Command, text string) {
 	if r, err := acl.Parse(text); err == nil {
 		for _, warning := range r.Warnings() {
-			fmt.Fprintln(cmd.ErrOrStderr(), "warning:", warning)
+			escape.Fprintln(cmd.ErrOrStderr(), "warning:", warning)
 		}
 	}
 }
@@ -135,7 +136,7 @@ func newList(e *env.Env) *cobra.Command {
 					r.Changed = &now.Changed
 					what = fmt.Sprintf("set by %s at %s, revision %d", now.Actor, now.Changed.Format(time.DateTime), now.Revision)
 				}
-				return e.Print(cmd.OutOrStdout(), r, func(w io.Writer) { fmt.Fprintf(w, "# %s\n%s", what, r.Text) })
+				return e.Print(cmd.OutOrStdout(), r, func(w io.Writer) { io.WriteString(w, "# "+escape.Line(what)+"\n"+r.Text) })
 			})
 		},
 	}
@@ -225,7 +226,7 @@ func warnIfUnenforced(ctx context.Context, cmd *cobra.Command, c *naming.Client,
 	}
 	object := name[:strings.LastIndexByte(name, '.')]
 	for _, note := range diagnosis.Unenforced(ctx, c, object) {
-		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", note)
+		escape.Fprintln(cmd.ErrOrStderr(), "warning:", note)
 	}
 }
 
@@ -257,7 +258,7 @@ func printAnswer(e *env.Env, cmd *cobra.Command, allowed bool, reason string) er
 		Reason  string `json:"reason"`
 	}
 	word := map[bool]string{true: "allowed", false: "refused"}[allowed]
-	err := e.Print(cmd.OutOrStdout(), decision{allowed, reason}, func(w io.Writer) { fmt.Fprintf(w, "%s: %s\n", word, reason) })
+	err := e.Print(cmd.OutOrStdout(), decision{allowed, reason}, func(w io.Writer) { escape.Fprintf(w, "%s: %s\n", word, reason) })
 	if err == nil && !allowed {
 		err = env.ExitStatus(env.ExitRefused)
 	}

@@ -26,6 +26,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/escape"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/support"
 	"github.com/pyro-cluster/pyro-cluster/naming"
@@ -77,10 +78,10 @@ addresses are not hidden.  Review the file before you share it.`,
 				return errors.Join(err, os.Remove(path))
 			}
 			for _, line := range b.missing {
-				fmt.Fprintln(cmd.ErrOrStderr(), "missing:", line)
+				escape.Fprintln(cmd.ErrOrStderr(), "missing:", line)
 			}
 			value := map[string]any{"file": path, "files": len(b.files), "missing": b.missing}
-			if err := e.Print(cmd.OutOrStdout(), value, func(w io.Writer) { fmt.Fprintf(w, "saved %s with %d files\n", path, len(b.files)) }); err != nil {
+			if err := e.Print(cmd.OutOrStdout(), value, func(w io.Writer) { escape.Fprintf(w, "saved %s with %d files\n", path, len(b.files)) }); err != nil {
 				return err
 			}
 			if b.silence != nil {

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/escape"
 )
 
 // size is the size of a terminal, in characters.
@@ -50,9 +52,11 @@ func (p *picture) lines(room size, o options) []string {
 		all = all[:min(len(all), room.height)]
 	}
 	for i, line := range all {
+		line = escape.Line(line)
 		if room.width > 0 && utf8.RuneCountInString(line) > room.width {
-			all[i] = string([]rune(line)[:room.width])
+			line = string([]rune(line)[:room.width])
 		}
+		all[i] = line
 	}
 	return all
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/textfile"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/escape"
 )
 
 const (
@@ -180,7 +181,7 @@ func (p *pipe) flush(ctx context.Context, c *events.Client) error {
 func (p *pipe) warn(text string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	fmt.Fprintln(p.warnings, "pyro-cluster: events pub:", text)
+	escape.Fprintln(p.warnings, "pyro-cluster: events pub:", text)
 }
 
 // reason returns the text of an error for a warning.

@@ -15,6 +15,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/escape"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/introspect"
 )
 
@@ -64,7 +65,7 @@ Lost events are reported on standard error.  --timeout applies only to connectin
 			}
 			for _, flag := range []string{"policy", "queue"} {
 				if f.durable != "" && cmd.Flags().Changed(flag) {
-					fmt.Fprintf(cmd.ErrOrStderr(), "pyro-cluster: --%s has no effect with --durable: events wait in the topic\n", flag)
+					escape.Fprintf(cmd.ErrOrStderr(), "pyro-cluster: --%s has no effect with --durable: events wait in the topic\n", flag)
 				}
 			}
 			return nonEmpty(cmd, "durable")
@@ -157,7 +158,7 @@ func (f *subFlags) follow(ctx context.Context, s *events.DurableSubscription, ou
 		var e events.Event
 		if e, err = s.Next(ctx); err == nil {
 			if e.Lost > 0 {
-				fmt.Fprintln(stderr, "pyro-cluster:", &events.LostError{Count: e.Lost, Reason: "dropped by retention or a purge before they were handled"})
+				escape.Fprintln(stderr, "pyro-cluster:", &events.LostError{Count: e.Lost, Reason: "dropped by retention or a purge before they were handled"})
 			}
 			err = printEvent(f.env, out, &e)
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/escape"
 )
 
 const help = `events publishes events to topics, and prints the events that others publish.  Every node runs an event server, and an event published on one
@@ -79,7 +80,7 @@ func call(e *env.Env, cmd *cobra.Command, f func(ctx context.Context, c *events.
 }
 
 func printDone(e *env.Env, cmd *cobra.Command, what, name string) error {
-	return e.Print(cmd.OutOrStdout(), map[string]string{what: name}, func(w io.Writer) { fmt.Fprintf(w, "%s %s\n", what, env.Printable(name)) })
+	return e.Print(cmd.OutOrStdout(), map[string]string{what: name}, func(w io.Writer) { escape.Fprintf(w, "%s %s\n", what, env.Printable(name)) })
 }
 
 // status is a durable topic as it is printed.

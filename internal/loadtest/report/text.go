@@ -293,7 +293,7 @@ func (r *Report) textErrors(b *strings.Builder) {
 		var where []string
 		for _, p := range r.Phases {
 			if n := p.Errors[kind]; n > 0 && len(r.Phases) > 1 {
-				where = append(where, fmt.Sprintf("%s in %s", formatInt(n), p.Name))
+				where = append(where, fmt.Sprintf("%s in %s", formatInt(n), plain(p.Name)))
 			}
 		}
 		text := fmt.Sprintf("%s: %s", kind, formatInt(r.Total.Errors[kind]))

@@ -140,6 +140,17 @@ func TestVerifyFindsChanges(t *testing.T) {
 	}
 }
 
+func TestVerifyExplainsAnOverlongLine(t *testing.T) {
+	t.Parallel()
+	path := filepath.Join(t.TempDir(), "audit")
+	if err := os.WriteFile(path, []byte(strings.Repeat("x", 2<<20)), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := Verify(path); err == nil || !strings.HasPrefix(err.Error(), path+":1: the line has more than 1 MiB") {
+		t.Errorf("got %v, want the place and the limit", err)
+	}
+}
+
 func TestManyRefusals(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "audit")

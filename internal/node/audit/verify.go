@@ -2,6 +2,7 @@ package audit
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"os"
 )
@@ -37,7 +38,8 @@ func (s *Summary) add(name string, chain *string) error {
 	defer f.Close()
 	lines := bufio.NewScanner(f)
 	lines.Buffer(nil, maxLineBytes)
-	for i := 1; lines.Scan(); i++ {
+	i := 1
+	for ; lines.Scan(); i++ {
 		var r Record
 		body, told, err := parseLine(lines.Bytes(), &r)
 		if err != nil {
@@ -59,6 +61,9 @@ func (s *Summary) add(name string, chain *string) error {
 		}
 		s.Lines++
 		s.Last = r.Number
+	}
+	if errors.Is(lines.Err(), bufio.ErrTooLong) {
+		return fmt.Errorf("%s:%d: the line has more than %d MiB, which no node writes: the file is damaged, or is no audit log", name, i, maxLineBytes>>20)
 	}
 	return lines.Err()
 }

@@ -1,8 +1,8 @@
 package textfile
 
 import (
+	"errors"
 	"fmt"
-	"io"
 	"os"
 )
 
@@ -18,12 +18,9 @@ func ReadCredentials(path string) ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close()
-	content, err := io.ReadAll(io.LimitReader(f, MaxCredentialsBytes+1))
-	if err != nil {
-		return nil, err
-	}
-	if len(content) > MaxCredentialsBytes {
+	content, err := ReadAtMost(f, MaxCredentialsBytes)
+	if errors.Is(err, ErrTooLarge) {
 		return nil, fmt.Errorf("%s has more than %d MiB, the limit for secrets, keys and certificates", path, MaxCredentialsBytes>>20)
 	}
-	return content, nil
+	return content, err
 }

@@ -8,6 +8,7 @@ package textfile
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -72,12 +73,12 @@ func checkUTF8(n int, line []byte) error {
 
 // Read reads and decodes all of r, which may have at most limit bytes.
 func Read(r io.Reader, limit int) ([]byte, error) {
-	b, err := io.ReadAll(io.LimitReader(r, int64(limit)+1))
+	b, err := ReadAtMost(r, limit)
+	if errors.Is(err, ErrTooLarge) {
+		return nil, fmt.Errorf("more than %d bytes", limit)
+	}
 	if err != nil {
 		return nil, err
-	}
-	if len(b) > limit {
-		return nil, fmt.Errorf("more than %d bytes", limit)
 	}
 	return Decode(b)
 }
