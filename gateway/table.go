@@ -6,12 +6,11 @@ import (
 	"fmt"
 	"iter"
 	"net/http"
-	"regexp"
 	"strconv"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
 )
 
 // maxCells bounds a table, including its empty cells.  Dicts with different keys make a table that
@@ -142,22 +141,9 @@ func cell(value any) string {
 	case bool:
 		return strings.ToUpper(strconv.FormatBool(value))
 	case string:
-		return escapeFormula(value)
+		return display.CSVCell(value)
 	case fmt.Stringer: // a large number, or the address of an object
 		return value.String()
 	}
 	return plainText(value)
-}
-
-// signedNumber matches the numbers that begin like a formula.  A spreadsheet does not know "-Inf".
-var signedNumber = regexp.MustCompile(`^[+-](\d+\.?\d*|\.\d+)([eE][+-]?\d+)?$`)
-
-// escapeFormula puts an apostrophe in front of text that a spreadsheet would take for a formula, and run
-// (OWASP, "CSV Injection").  Numbers stay as they are.
-func escapeFormula(text string) string {
-	first, _ := utf8.DecodeRuneInString(text)
-	if !strings.ContainsRune("=+-@\t\r\n＝＋－＠", first) || signedNumber.MatchString(text) {
-		return text
-	}
-	return "'" + text
 }

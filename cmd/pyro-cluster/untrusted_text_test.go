@@ -82,10 +82,10 @@ func TestLineBreaksAreEscaped(t *testing.T) {
 	for _, args := range [][]string{
 		{"ns", "register", name, object},
 		{"ns", "list"},
-		{"call", "PYRONAME:" + name, "text\nforged", "--explain"},
+		{"call", object, "text\nforged", "--explain"},
 		{"ns", "join", group, object, "--member", member},
 		{"ns", "join", group, object, "--member", "other"},
-		{"ns", "drain", group, member, "--force"},
+		{"ns", "drain", group, member},
 		{"ns", "leave", group, member},
 	} {
 		r := cli(t, append(args, "--ns", ns)...)

@@ -5,11 +5,14 @@ import (
 	"fmt"
 	"io"
 	"strconv"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
 )
 
 // WriteCSV writes the intervals, one per line, with a header line (RFC 4180 with Unix line ends):
 // from_s, to_s, phase (its name), rate (successful calls a second), good, failed, p50_us to max_us,
-// gap_ms.  Latencies are empty where there was no successful call.
+// gap_ms.  Latencies are empty where there was no successful call.  A name that a spreadsheet would
+// run as a formula gets an apostrophe in front.
 func (r *Report) WriteCSV(w io.Writer) error {
 	if err := r.check(); err != nil {
 		return fmt.Errorf("report: write CSV: %w", err)
@@ -19,7 +22,7 @@ func (r *Report) WriteCSV(w io.Writer) error {
 		"from_s", "to_s", "phase", "rate", "good", "failed", "p50_us", "p90_us", "p99_us", "p999_us", "p9999_us", "max_us", "gap_ms",
 	}}
 	for _, v := range r.Intervals {
-		rows = append(rows, v.csv(r.Phases[v.Phase].Name))
+		rows = append(rows, v.csv(display.CSVCell(r.Phases[v.Phase].Name)))
 	}
 	return c.WriteAll(rows)
 }

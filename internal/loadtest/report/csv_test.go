@@ -76,3 +76,18 @@ func TestWriteCSVHasEveryInterval(t *testing.T) {
 		}
 	}
 }
+
+func TestWriteCSVKeepsNamesAsText(t *testing.T) {
+	t.Parallel()
+	for _, r := range samples(t) {
+		if len(r.Intervals) == 0 {
+			continue
+		}
+		for name, want := range map[string]string{"=1+1": ",'=1+1,", "12\r34": ",\"12\r34\",", "\r=1": ",\"'\r=1\",", "-5": ",-5,"} {
+			r.Phases[r.Intervals[0].Phase].Name = name
+			if got := writtenCSV(t, r); !strings.Contains(got, want) {
+				t.Errorf("%q: got %.300q, want the cell %q", name, got, want)
+			}
+		}
+	}
+}

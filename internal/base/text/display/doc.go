@@ -1,3 +1,3 @@
-// Package display formats values for people to read: numbers, errors, the names of nodes, and names
-// inside the commands that a message suggests.
+// Package display formats values for people to read: numbers, errors, the names of nodes, the cells of
+// CSV, and names inside the commands that a message suggests.
 package display
