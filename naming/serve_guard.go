@@ -10,6 +10,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/errcode"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/serveenv"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/parse"
@@ -59,13 +60,23 @@ func (c *Client) startGuard(ctx context.Context, g *guard.Guard, d *core.Daemon)
 	if c.isOfStockServer(ctx) {
 		return func() {}, nil // It has no ACL.
 	}
-	return g.Start(ctx, d.URI, guard.Nodes{
-		CallRules: c.callRules,
+	rules := &ruleSource{client: c, options: c.opts.proxyOptions(adminContracts)}
+	rules.options.Logger = nil // The guard logs an outage.
+	stopFollowing, err := g.Start(ctx, d.URI, guard.Nodes{
+		CallRules: rules.callRules,
 		Authenticate: func(ctx context.Context, token string, server python.URI) (guard.Verdict, error) {
 			verdict, err := c.Authenticate(ctx, token, server)
 			return guard.Verdict(verdict), err
 		},
 	})
+	if err != nil {
+		rules.release()
+		return nil, err
+	}
+	return func() {
+		stopFollowing()
+		rules.release()
+	}, nil
 }
 
 // isOfStockServer reports whether the first address that answers has no Pyro.Cluster.  The client's own
@@ -84,12 +95,40 @@ func (c *Client) isOfStockServer(ctx context.Context) bool {
 	return false
 }
 
-// callRules returns what the nodes require of the callers of an object.  Every server asks each second, so
-// it prefers the connection on which the client polls the list of nodes.
-func (c *Client) callRules(ctx context.Context, object string, members []string) (answer guard.Answer, err error) {
-	if c.nodes.Ask(ctx, "call_rules", &answer, object, members) == nil {
-		return answer, nil
+// retryRulesAfter is how long a server's polls of the rules may fail before it tries all nodes.
+const retryRulesAfter = 5 * time.Second
+
+// ruleSource asks the nodes what they require of callers.  Every server asks each second, so it uses the
+// connection on which the client polls the list of nodes.  If each failure there led to a new connection,
+// a fleet would add its handshakes to the load of slow nodes.
+type ruleSource struct {
+	client  *Client
+	options failover.Options
+	retryAt time.Time       // until then only that connection is used
+	anyNode *failover.Proxy // nil while that connection works
+}
+
+func (s *ruleSource) callRules(ctx context.Context, object string, members []string) (answer guard.Answer, err error) {
+	c := s.client
+	err = c.nodes.Ask(ctx, "call_rules", &answer, object, members)
+	if err == nil {
+		s.release()
+	} else if isPoll := object == ""; !isPoll || time.Now().After(s.retryAt) {
+		if s.anyNode == nil {
+			s.anyNode = failover.New(AdminID, c.nodes, s.options)
+		}
+		if err = c.call(ctx, s.anyNode, "call_rules", &answer, object, members); err != nil {
+			s.release()
+		}
 	}
-	err = c.call(ctx, c.admin, "call_rules", &answer, object, members)
 	return answer, err
+}
+
+// release returns to the connection of the polls for a while.
+func (s *ruleSource) release() {
+	s.retryAt = time.Now().Add(retryRulesAfter)
+	if s.anyNode != nil {
+		s.anyNode.Close()
+		s.anyNode = nil
+	}
 }

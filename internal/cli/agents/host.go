@@ -114,8 +114,8 @@ func serveHost(e *env.Env, cmd *cobra.Command, name, address, clientCA string, o
 	if err != nil {
 		return errors.Join(err, d.Close())
 	}
-	if clientCA == "" {
-		warnIfNodesRequireCertificates(cmd.Context(), names, opts.Logger)
+	if err := checkClientCA(cmd.Context(), names, clientCA); err != nil {
+		return errors.Join(err, d.Close())
 	}
 	uri, err := d.Register(name, host.Object(), expose.Options{Intercept: guard.Intercept(name)})
 	if err != nil {
@@ -137,12 +137,13 @@ func eventsClient(e *env.Env) (*events.Client, error) {
 	return events.NewClient(e.Nodes, events.ClientOptions{Proxy: proxy, FromLeader: true, SilenceTimeout: 300 * time.Millisecond})
 }
 
-// warnIfNodesRequireCertificates is for a host that asks for none, and so admits callers whom the
-// nodes refuse.
-func warnIfNodesRequireCertificates(ctx context.Context, names *naming.Client, log *slog.Logger) {
-	if _, required, err := names.RequiredCredentials(ctx); err == nil && required {
-		log.Warn("clients need no certificate at this host, although the nodes require one: give --tls-client-ca")
+// checkClientCA refuses a host that would admit callers without the certificate that the nodes require.
+func checkClientCA(ctx context.Context, names *naming.Client, clientCA string) error {
+	_, isRequired, err := names.RequiredCredentials(ctx)
+	if isRequired && clientCA == "" {
+		return env.UsageError(errors.New("the nodes require a client certificate, and this host would ask for none"), "give --tls-client-ca")
 	}
+	return err
 }
 
 // runner returns the process that runs the agents of a host: this program again.

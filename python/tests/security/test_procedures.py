@@ -62,7 +62,7 @@ def try_to_join_with_the_stolen_key(fleet: Fleet) -> None:
 def start_an_agent_host_without_a_client_ca(fleet: Fleet) -> None:
     line = f"pyro-cluster agent host careless --signers signer.pub --host {fleet.host}"
     fleet.start("careless", Command(line, fleet.server(Change.DIRECT_TLS)))
-    wait_until(lambda: "although the nodes require one" in output("careless"))
+    wait_until(lambda: "this host would ask for none" in output("careless"))
     fleet.stop("careless")
 
 
