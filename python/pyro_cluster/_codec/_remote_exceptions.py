@@ -288,7 +288,7 @@ def _fill(error: Exception, data: dict[str, Any], prefix: str = "") -> Exception
     """Give an exception its attributes. If it would not print the server's message, return one that does."""
     vars(error).update(data["attributes"])
     _with_slots(error, data)
-    if "message" not in data or (_printed(error) == prefix + data["message"] and _can_be_logged(error)):
+    if "message" not in data or (_printed(error) == prefix + data["message"] and _is_usable(error)):
         return error
     with contextlib.suppress(Exception):  # a class may allow no subclass, or none of the same name
         printing = _printing(type(error), error.args)
@@ -297,15 +297,16 @@ def _fill(error: Exception, data: dict[str, Any], prefix: str = "") -> Exception
     return error
 
 
-def _can_be_logged(error: Exception) -> bool:
-    """Report whether an exception's ``__notes__`` and repr can be read.
+def _is_usable(error: Exception) -> bool:
+    """Report whether an exception's ``__notes__`` and repr can be read, and whether it can be pickled.
 
     The traceback module reads the notes. urllib's HTTPError forwards that lookup to a file, which a rebuilt error
-    lacks.
+    lacks. JSONDecodeError is pickled by attributes that stay at the server.
     """
     with contextlib.suppress(Exception):
         getattr(error, "__notes__", None)
         repr(error)
+        error.__reduce__()
         return True
     return False
 

@@ -70,7 +70,7 @@ class Site:
             OSError(failed_command()),
         )
         error.cycle = [failed_command()]
-        error.cycle += [error.cycle, error.cycle]
+        error.cycle.append(error.cycle)
         raise error
 
     def group(self):
@@ -128,7 +128,7 @@ def test_a_pyro_caller_gets_the_class_the_message_and_the_traceback(cluster, ser
         assert str(error) == str(pickle.loads(pickle.dumps(error))) == str(failed_command())
         assert "raise failed_command()" in "".join(traceback.format_exception(error))
         assert CONTENT not in contents(error)
-    assert not hasattr(pytest.raises(json.JSONDecodeError, proxy.parse).value, "doc")
+    assert not hasattr(pickle.loads(pickle.dumps(pytest.raises(json.JSONDecodeError, proxy.parse).value)), "doc")
     assert pytest.raises(socket.gaierror, proxy.resolve).value.args == (-2, "no such name")
 
 
