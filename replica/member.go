@@ -11,10 +11,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/servedcall"
-	"golang.org/x/sync/semaphore"
 )
 
 // ErrDisagrees means that this replica's state has diverged from that of the majority, although it

@@ -8,10 +8,11 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/varint"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/versions"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/admission"
-	"golang.org/x/sync/semaphore"
 )
 
 // errGap means that events were purged before the replica read them.
@@ -155,9 +156,6 @@ func (m *member) runCalls(r *varint.Reader) error {
 		for ; i < len(calls); i++ {
 			c := &calls[i]
 			o, took := m.state.run(c, seedOf(head.seed, i))
-			if m.state.refusedType != nil {
-				return
-			}
 			m.worked += max(took, 0)
 			if len(waiting) > 0 && waiting[0].key() == c.key() {
 				if took != admission.NotRun {
@@ -171,14 +169,6 @@ func (m *member) runCalls(r *varint.Reader) error {
 			m.state.votes.calls++
 		}
 	})
-	if err := m.state.refusedType; err != nil {
-		// Stored data: the call may have succeeded in an earlier release, so going on would lose its change.
-		// Registration finds most such types, but not those that a method converts by itself.
-		for _, p := range waiting {
-			p.finish(outcome{}, errStopping)
-		}
-		return fmt.Errorf("replica: this program cannot run a logged call of %s: %w", calls[i].method, err)
-	}
 	v := &m.state.votes
 	if head.member == m.id && m.isMarkDue() && m.asked.Load() <= v.mark {
 		m.asked.Store(v.mark + 1)

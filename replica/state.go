@@ -3,7 +3,6 @@ package replica
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"hash/crc32"
 	"log/slog"
@@ -15,6 +14,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/errcode"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/loggedcall"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/memberstats"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/paniclog"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/admission"
@@ -57,8 +57,6 @@ type state struct {
 	time    int64  // time of the last event, in nanoseconds since 1970
 	sum     uint32 // checksum of the results of all calls
 	votes   votes
-
-	refusedType error // the error of a call that has failed because this program lacks pyro tags
 
 	tracksReplies bool    // the replica is in primary mode
 	newReplies    []reply // with tracksReplies, the additions to results since the last save or restore
@@ -112,9 +110,6 @@ func (s *state) run(c *call, seed [32]byte) (o outcome, took time.Duration) {
 	}()
 	began := time.Now()
 	result, err := s.call(ctx, c)
-	if errors.Is(err, python.ErrRefusedType) {
-		s.refusedType = err
-	}
 	o = s.outcome(c, result, err)
 	return o, time.Since(began)
 }
@@ -143,6 +138,10 @@ func (s *state) call(ctx context.Context, c *call) (result any, err error) {
 	}()
 	s.running.Enter()
 	defer s.running.Leave()
+	if !s.tracksReplies { // The log of a primary has states, and no calls.
+		loggedcall.Begin()
+		defer loggedcall.End()
+	}
 	m := s.methods[c.method]
 	format := c.format()
 	if m.Ordered {

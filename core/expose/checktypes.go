@@ -1,7 +1,6 @@
 package expose
 
 import (
-	"errors"
 	"fmt"
 	"reflect"
 
@@ -54,13 +53,4 @@ func checkResult(t reflect.Type) error {
 		}
 	}
 	return nil
-}
-
-// keepRefusal returns the TypeError for an argument.  If the cause is the parameter's type, errors.Is
-// still finds [python.ErrRefusedType].
-func keepRefusal(typeError, cause error) error {
-	if errors.Is(cause, python.ErrRefusedType) {
-		return fmt.Errorf("%w: %w", python.ErrRefusedType, typeError)
-	}
-	return typeError
 }

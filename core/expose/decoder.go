@@ -276,7 +276,7 @@ func (d *Decoder) fail(err error) {
 	if d.Pos < len(d.Method.Params) {
 		what = "argument '" + d.Method.paramName(d.Pos) + "'"
 	}
-	d.Failed = keepRefusal(python.TypeError.New("%s() %s: %v", d.Method.Name, what, err), err)
+	d.Failed = python.TypeError.New("%s() %s: %v", d.Method.Name, what, err)
 }
 
 // fault wraps an error of decoding a result into the call's error.

@@ -1,18 +1,9 @@
 package python
 
 import (
-	"errors"
 	"reflect"
 	"slices"
 )
-
-// ErrRefusedType is wrapped by the errors of [CheckSent] and [CheckReceived].  It says that the program
-// has to change, whereas another error of [Convert] may be the fault of the value.
-var ErrRefusedType = errors.New("the type cannot travel")
-
-type refusedType struct{ error }
-
-func (refusedType) Is(target error) bool { return target == ErrRefusedType }
 
 // CheckSent returns an error if values of type t contain a struct that cannot be sent because of its
 // json tags.  What an interface holds is checked only when it is sent.  So is the target of a pointer
@@ -45,7 +36,7 @@ func checkType(t reflect.Type, seen map[reflect.Type]bool, hasOwnForm func(refle
 	switch {
 	case t.Kind() == reflect.Struct:
 		if err := checkTags(t); err != nil {
-			return refusedType{err}
+			return err
 		}
 		for _, f := range Fields(t) {
 			parts = append(parts, t.FieldByIndex(f.Index).Type)

@@ -61,10 +61,7 @@ func ConvertInto(out, value any) error {
 	if rv.Kind() != reflect.Pointer || rv.IsNil() {
 		return fmt.Errorf("convert into %T, want a non-nil pointer", out)
 	}
-	if err := ConvertValue(rv.Elem(), value, 0); err != nil {
-		return cmp.Or(CheckReceived(rv.Type()), err)
-	}
-	return nil
+	return ConvertValue(rv.Elem(), value, 0)
 }
 
 // ConvertResult is like Convert, for the result of a method.  Its errors begin with the method's
@@ -645,7 +642,7 @@ func convertDict(dst reflect.Value, value any) error {
 
 // convertStruct stores each item of a dict in the struct field with the same name.
 func convertStruct(dst reflect.Value, value any, depth int) error {
-	if err := checkTags(dst.Type()); err != nil {
+	if err := checkTagsOfValue(dst.Type()); err != nil {
 		return err
 	}
 	var items map[string]any

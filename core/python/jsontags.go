@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/loggedcall"
 )
 
 // Many structs have json tags already, and their authors expect those to name and hide fields on the
@@ -16,7 +18,8 @@ import (
 // So the tags cannot simply count, and the advice begins with the pyro tag that keeps those names.
 
 var (
-	tagVerdicts sync.Map // maps reflect.Type to the error of checkTags, which may be nil
+	tagVerdicts    sync.Map // maps reflect.Type to the error of checkTags, which may be nil
+	toleratedTypes sync.Map // the set of types of which checkTagsOfValue has warned
 
 	// foreignUnnamed is the set of unnamed struct types that were found in structs of other modules.
 	// Reflection does not tell who has declared such a type.
@@ -34,6 +37,19 @@ func checkTags(t reflect.Type) error {
 	}
 	err, _ := verdict.(error)
 	return err
+}
+
+// checkTagsOfValue is checkTags for a value that is being written or read.  In a logged call of a replica it
+// only warns, because the replica would otherwise lose a change that an earlier release has acknowledged.
+func checkTagsOfValue(t reflect.Type) error {
+	err := checkTags(t)
+	if err == nil || !loggedcall.IsRunning() {
+		return err
+	}
+	if _, hasWarned := toleratedTypes.LoadOrStore(t, nil); !hasWarned {
+		slog.Warn("only a call from a replica's log may use this type: " + err.Error())
+	}
+	return nil
 }
 
 func judgeTags(t reflect.Type) error {

@@ -89,17 +89,6 @@ func TestFirstAdviceReadsStoredValues(t *testing.T) {
 	}
 }
 
-func (x *taggedText) UnmarshalText(b []byte) error { x.Value = string(b); return nil }
-
-// A peer must not be able to make a correct program look faulty, since a replica would stop.
-func TestDictForTextIsNoRefusalOfTheType(t *testing.T) {
-	t.Parallel()
-	err := Convert(new(taggedText), map[string]any{"value": "x"})
-	if err == nil || errors.Is(err, ErrRefusedType) {
-		t.Errorf("got %v, want an error about the value", err)
-	}
-}
-
 type taggedError struct {
 	Query string `json:"-"`
 }

@@ -229,7 +229,7 @@ func reduceStruct(rv reflect.Value) (any, error) {
 	if len(fields) == 0 && rv.NumField() > 0 {
 		return nil, fmt.Errorf("%s has no exported fields", rv.Type())
 	}
-	if err := checkTags(rv.Type()); err != nil {
+	if err := checkTagsOfValue(rv.Type()); err != nil {
 		return nil, err
 	}
 	return appendFields(make(Dict, 0, len(fields)), rv, fields), nil
