@@ -13,6 +13,7 @@ from __future__ import annotations
 import builtins
 import contextlib
 import functools
+import inspect
 import os
 import re
 import sys
@@ -301,12 +302,15 @@ def _is_usable(error: Exception) -> bool:
     """Report whether an exception's ``__notes__`` and repr can be read, and whether it can be pickled.
 
     The traceback module reads the notes. urllib's HTTPError forwards that lookup to a file, which a rebuilt error
-    lacks. JSONDecodeError is pickled by attributes that stay at the server.
+    lacks. JSONDecodeError is pickled by attributes that stay at the server, and other classes by such arguments.
     """
     with contextlib.suppress(Exception):
         getattr(error, "__notes__", None)
         repr(error)
-        error.__reduce__()
+        reduced: Any = error.__reduce__()
+        constructor, args, *_ = reduced
+        if _LIBRARY in vars(error) and inspect.isfunction(getattr(constructor, "__init__", None)):
+            inspect.signature(constructor).bind(*args)
         return True
     return False
 

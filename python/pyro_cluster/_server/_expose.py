@@ -147,6 +147,9 @@ class Interface:
         if is_typed(self.served):
             use_plain_defaults(self.served)
             signatures = signatures_of(self.served, methods, properties)
+        if "__getitem__" in methods or "__iter__" in methods:
+            # A proxy would imitate these with the other methods, and get wrong answers. So they are offered, and raise.
+            methods |= {name: self.methods[name] for name in ("__contains__", "__iter__") if name in self.inherited}
         atomic = atomic_requests(self.served, self.methods, self.properties)
         return replace(self, methods=methods, properties=properties, signatures=signatures, atomic=atomic)
 
@@ -177,12 +180,17 @@ class Interface:
         if method == "__setattr__" and name in self.properties:
             return name, lambda obj: setattr(obj, name, args[1])
         if method in self.methods:
+            if method in self.inherited:
+                return name, functools.partial(self._refuse, name)
             return name, lambda obj: getattr(obj, name)(*args, **kwargs)
         if Pyro5.server.is_private_attribute(name):
             raise AttributeError(f"attempt to access private attribute {name!r}")
         if name in self.inherited:
             raise AttributeError(self.advice(name))
         raise AttributeError(f"the object has no attribute {name!r}")
+
+    def _refuse(self, name: str, _: object) -> None:
+        raise TypeError(self.advice(name))  # After an AttributeError, a stock proxy would imitate the method.
 
 
 def check_instance_mode(served: type) -> None:

@@ -48,6 +48,24 @@ def test_members_that_are_inherited_from_a_library_are_not_exposed(cluster, shar
             stock._pyroInvoke("read", ["private.ini"], {})
 
 
+def test_a_proxy_does_not_imitate_an_inherited_container_method(shared_cluster):
+    class Prices(collections.UserDict):
+        def __getitem__(self, key):
+            return self.data[key]
+
+    with (
+        pc.connect(shared_cluster.address, timeout=60) as cluster,
+        pc.Server("libraries.prices", Prices({0: 1}), cluster=cluster) as server,
+        Pyro5.api.Proxy(server.uri) as stock,
+    ):
+        for proxy in cluster.proxy(server.uri), stock:
+            assert proxy[0] == 1
+            with pytest.raises(TypeError, match="override it"):
+                _ = 0 in proxy
+            with pytest.raises(TypeError, match="override it"):
+                next(iter(proxy))
+
+
 def test_the_methods_of_a_built_in_class_stay_exposed():
     with LocalReplica(collections.Counter(tea=2)) as replica:
         assert (replica.proxy().get("tea"), replica.proxy().total()) == (2, 2)

@@ -6,6 +6,7 @@ import dataclasses
 import http.client
 import json
 import pickle
+import smtplib
 import socket
 import sqlite3
 import subprocess
@@ -52,6 +53,9 @@ class Site:
 
     def resolve(self):
         raise socket.gaierror(-2, "no such name")
+
+    def mail(self):
+        raise smtplib.SMTPResponseException(550, b"no")
 
     def query(self):
         with contextlib.closing(sqlite3.connect(":memory:")) as database:
@@ -129,6 +133,7 @@ def test_a_pyro_caller_gets_the_class_the_message_and_the_traceback(cluster, ser
         assert "raise failed_command()" in "".join(traceback.format_exception(error))
         assert CONTENT not in contents(error)
     assert not hasattr(pickle.loads(pickle.dumps(pytest.raises(json.JSONDecodeError, proxy.parse).value)), "doc")
+    assert "550" in str(pickle.loads(pickle.dumps(pytest.raises(smtplib.SMTPResponseException, proxy.mail).value)))
     assert pytest.raises(socket.gaierror, proxy.resolve).value.args == (-2, "no such name")
 
 
