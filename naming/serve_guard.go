@@ -68,6 +68,11 @@ func (c *Client) startGuard(ctx context.Context, g *guard.Guard, d *core.Daemon)
 			verdict, err := c.Authenticate(ctx, token, server)
 			return guard.Verdict(verdict), err
 		},
+		AuthenticateLate: func(ctx context.Context, token string, server python.URI) (guard.Verdict, error) {
+			var verdict Authentication
+			err := c.call(ctx, c.admin, "authenticate", &verdict, token, server.String(), true)
+			return guard.Verdict(verdict), err
+		},
 	})
 	if err != nil {
 		rules.release()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"strconv"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/acl"
@@ -25,7 +26,7 @@ const (
 func (n *Node) guardMethods() []expose.Method {
 	return []expose.Method{
 		{Name: "call_rules", Params: []expose.Param{{Name: "name"}, {Name: "members"}}, Contract: expose.ReadOnly, Func: n.callRules},
-		{Name: "authenticate", Params: []expose.Param{{Name: "token"}, {Name: "audience"}}, Contract: expose.Idempotent, Func: n.authenticate},
+		{Name: "authenticate", Params: []expose.Param{{Name: "token"}, {Name: "audience"}, {Name: "late", Optional: true, Default: false}}, Contract: expose.Idempotent, Func: n.authenticate},
 		{Name: "unenforced", Params: []expose.Param{{Name: "group"}}, Contract: expose.Idempotent, Func: n.unenforced},
 		{Name: "survey_acl", Params: []expose.Param{{Name: "group"}}, Contract: expose.Idempotent, Func: n.surveyACL},
 	}
@@ -63,23 +64,23 @@ func (n *Node) authenticate(ctx context.Context, args []any) (any, error) {
 	if python.Convert(&token, args[0]) != nil || python.Convert(&audience, args[1]) != nil || audience == "" {
 		return nil, python.TypeError.New("want a token and a URI, as strings")
 	}
-	a, err := n.verifyToken(ctx, token, audience)
+	a, err := n.verifyToken(ctx, token, audience, args[2] == true)
 	if err != nil {
 		return nil, python.PyroError.New("the node that issued the token does not answer: %v", err)
 	}
 	return map[string]any{"refusal": a.Refusal, "verified": a.Verified, "name": a.Name, "forwarded": a.Forwarded, "local": a.Local, "node": a.Node}, nil
 }
 
-func (n *Node) verifyToken(ctx context.Context, token, audience string) (a naming.Authentication, err error) {
+func (n *Node) verifyToken(ctx context.Context, token, audience string, isLate bool) (a naming.Authentication, err error) {
 	raft := n.raft.Load()
 	issuer, ok := authn.Issuer(token)
 	if !ok {
-		return n.policy.Verify(token, audience), nil
+		return n.policy.Verify(token, audience, isLate), nil
 	}
 	if issuer == raft.ID() {
-		return n.vouchers.Verify(token, audience), nil
+		return n.vouchers.Verify(token, audience, isLate), nil
 	}
-	request, _ := json.Marshal([2]string{token, audience}) // strings always encode
+	request, _ := json.Marshal([3]string{token, audience, strconv.FormatBool(isLate)}) // strings always encode
 	reply, err := raft.Send(ctx, issuer, append([]byte(voucherMessage), request...))
 	if err == nil {
 		err = json.Unmarshal(reply, &a)
@@ -89,11 +90,11 @@ func (n *Node) verifyToken(ctx context.Context, token, audience string) (a namin
 
 // verifyVoucher answers a voucherMessage.
 func (n *Node) verifyVoucher(_ context.Context, _ string, body []byte) ([]byte, error) {
-	var request [2]string
+	var request [3]string // A node of 0.10 sends two.
 	if err := json.Unmarshal(body[len(voucherMessage):], &request); err != nil {
 		return nil, err
 	}
-	return json.Marshal(n.vouchers.Verify(request[0], request[1]))
+	return json.Marshal(n.vouchers.Verify(request[0], request[1], request[2] == "true"))
 }
 
 // vouch returns the caller of ctx, and the tokens for connections on its behalf.

@@ -61,8 +61,7 @@ func (openGuard) As(ctx context.Context, _ string) context.Context {
 // authorizer checks permissions with a [Guard].
 type authorizer struct {
 	Guard
-	ownToken func(python.URI) string // may be nil
-	version  atomic.Uint64           // incremented when the rules may have changed
+	version atomic.Uint64 // incremented when the rules may have changed
 }
 
 func newAuthorizer(g Guard) *authorizer {
@@ -139,21 +138,17 @@ func (r *authorizer) mayReceive(ctx context.Context, topic string, by ...string)
 	return len(by) == 0, nil
 }
 
-// tokenFor returns the server token for the calls of a callback's method, or "".  A server that enforces the
-// ACL accepts all calls with that token.  So one of the subscribers must be allowed to serve that object or to call that
-// method, or anybody could have a node call any server.
-func (r *authorizer) tokenFor(ctx context.Context, callback python.URI, method string, by ...string) string {
+// mayCallBack reports whether the node may identify itself when it calls a callback's method.  A server that
+// enforces the ACL then applies no rule.  So each subscriber must be allowed to serve that object or to call that
+// method, or it could have a node call any server.  A subscription does not say who has asked for which topic.
+func (r *authorizer) mayCallBack(ctx context.Context, callback python.URI, method string, by ...string) bool {
 	may := func(who, action, name string) bool {
 		allowed, err := r.Allowed(r.As(ctx, who), action)
 		return err == nil && allowed(name)
 	}
-	isPermitted := len(by) == 0 || slices.ContainsFunc(by, func(who string) bool {
-		return may(who, registerAction, callback.Object) || may(who, callAction, callback.Object+"."+method)
+	return !slices.ContainsFunc(by, func(who string) bool {
+		return !may(who, registerAction, callback.Object) && !may(who, callAction, callback.Object+"."+method)
 	})
-	if r.ownToken == nil || !isPermitted {
-		return ""
-	}
-	return r.ownToken(callback)
 }
 
 // denied returns the topics to which the caller may not publish, with the number of their events.

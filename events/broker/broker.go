@@ -52,7 +52,7 @@ func New(opts Options) *Broker {
 		opts.Logger = slog.New(slog.DiscardHandler)
 	}
 	h := &host{log: opts.Logger, auth: newAuthorizer(opts.Guard), started: make(chan struct{})}
-	h.auth.ownToken = opts.OwnToken
+	opts.Proxy.ServerToken = opts.OwnToken
 	rand.Read(h.id[:])
 	r := newRouter(h)
 	p := newPeers(r)

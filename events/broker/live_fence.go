@@ -33,20 +33,25 @@ type fence struct {
 	isUnchecked atomic.Bool               // the latest connection has failed for a reason that may be this node's own
 	hasRaised   atomic.Bool               // a call has raised since the last checkConnection
 
-	token      func() string // returns the node's server token for the callback, or "" while no subscriber's permissions allow one
-	lacksToken atomic.Bool   // the latest connection was made without a token
+	mayIdentify   func() bool // the subscribers' permissions allow the node to present its server token
+	hasIdentified atomic.Bool // they did so when the latest connection was made
 
 	uncheckedAt time.Time // the latest failure that may have been this node's own; see isExcused
 }
 
 // newProxy returns the proxy for a callback. Each of its connections carries one call at a time, and
 // each call gets an answer, so that the fence can tell where a request begins.
-func (f *fence) newProxy(uri python.URI, opts core.ProxyOptions, serializer string, token func() string) *core.Proxy {
-	f.token = token
-	opts.ServerToken = func(python.URI) string {
-		t := token()
-		f.lacksToken.Store(t == "")
-		return t
+func (f *fence) newProxy(uri python.URI, opts core.ProxyOptions, serializer string, mayIdentify func() bool) *core.Proxy {
+	f.mayIdentify = mayIdentify
+	if ownToken := opts.ServerToken; ownToken != nil {
+		opts.ServerToken = func(uri python.URI) string {
+			may := mayIdentify()
+			f.hasIdentified.Store(may)
+			if !may {
+				return ""
+			}
+			return ownToken(uri)
+		}
 	}
 	opts.Serializer = serializer
 	opts.Plain, opts.AwaitOneway = true, true
@@ -59,13 +64,16 @@ func (f *fence) newProxy(uri python.URI, opts core.ProxyOptions, serializer stri
 // call calls a callback through a proxy from newProxy. The lease must last until the
 // request has begun.
 func (f *fence) call(ctx context.Context, callback *core.Proxy, method string, args ...any) error {
+	if f.hasIdentified.Load() && !f.mayIdentify() {
+		callback.Release()
+	}
 	f.inflight.Add(1)
 	defer f.inflight.Add(-1)
 	err := callback.Call(ctx, method, nil, args...)
 	if resultOf(err) == callbackRaised {
 		f.hasRaised.Store(true)
 	}
-	if errors.Is(err, python.PermissionError) && f.lacksToken.Load() && f.token() != "" {
+	if errors.Is(err, python.PermissionError) && !f.hasIdentified.Load() && f.mayIdentify() {
 		callback.Release() // The subscriber has got the permission meanwhile, and the next connection shows that.
 	}
 	return err

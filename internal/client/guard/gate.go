@@ -60,18 +60,17 @@ func (g *Guard) ValidateHandshake(ctx context.Context, hello any) (answer any, e
 		own.client = &c
 	}
 	info, c := core.CallInfoFrom(ctx), *own.client
-	name := cmp.Or(info.Principal, c.Name)
+	name, hasOwnName := cmp.Or(info.Principal, c.Name), info.Principal != ""
 	if name == "" && !c.Forwarded && !c.hasUncheckedVoucher { // Otherwise the certificate is that of a node.
 		name = auth.NameOf(info.PeerCertificate())
 	}
 	core.SetPrincipal(ctx, name)
+	t := &gate{guard: g, principal: name, hasOwnName: hasOwnName}
 	peer, dialed := info.Peer, servedcall.DialedAddr(ctx)
-	servedcall.SetGate(ctx, &gate{guard: g, client: c, name: name, isLocal: sync.OnceValue(func() bool {
-		if c.Forwarded {
-			return c.Local
-		}
-		return peeraddr.IsLocal(peer, dialed)
-	})})
+	t.isPeerLocal = sync.OnceValue(func() bool { return peeraddr.IsLocal(peer, dialed) })
+	_, t.token = servertoken.Presented(ctx)
+	t.caller.Store(t.newCaller(c))
+	servedcall.SetGate(ctx, t)
 	_, isAsked := info.Annotations[servertoken.GreetingRequest]
 	if isAsked || (g.identifies(now) && answer == any(defaultAnswer)) {
 		return servertoken.Greeting, nil
@@ -97,12 +96,21 @@ func (g *Guard) identify(ctx context.Context, now *policy) (Client, error) {
 
 // gate judges the calls of one connection.
 type gate struct {
-	guard     *Guard
-	client    Client
-	name      string
-	isLocal   func() bool
-	rights    atomic.Pointer[rights] // for the object that was called last
-	hasLogged atomic.Bool
+	guard       *Guard
+	principal   string // as the methods see it
+	hasOwnName  bool   // the program's validator has set principal
+	token       string
+	isPeerLocal func() bool
+	caller      atomic.Pointer[caller] // changes only if the token is verified late
+	hasLogged   atomic.Bool
+}
+
+// caller is a client as the rules see it.
+type caller struct {
+	Client
+	name    string
+	isLocal func() bool
+	rights  atomic.Pointer[rights] // for the object that was called last
 }
 
 // rights are the results of [objectPolicy.denials].
@@ -111,49 +119,93 @@ type rights struct {
 	reasons map[string]string
 }
 
+func (t *gate) newCaller(c Client) *caller {
+	switch {
+	case c.Forwarded: // The validator has seen the node's address and certificate.
+		return &caller{Client: c, name: c.Name, isLocal: func() bool { return c.Local }}
+	case t.hasOwnName:
+		return &caller{Client: c, name: t.principal, isLocal: t.isPeerLocal}
+	}
+	return &caller{Client: c, name: cmp.Or(c.Name, t.principal), isLocal: t.isPeerLocal}
+}
+
 // Allows implements [servedcall.Gate].
 func (t *gate) Allows(object, member string) bool {
 	now := t.guard.policy.Load()
-	return now.isOpen || (!t.mustReconnect(now) && t.denial(now, object, member) == "")
+	if now.isOpen {
+		return true
+	}
+	c := t.caller.Load()
+	return !c.needsVerdict(now) && c.denial(now, object, member) == ""
 }
 
 // Check implements [servedcall.Gate].
 func (t *gate) Check(ctx context.Context, object, member string) error {
-	now := t.guard.policy.Load()
+	now, c := t.guard.policy.Load(), t.caller.Load()
 	if now.isOpen {
 		return nil
 	}
-	if t.mustReconnect(now) {
-		return Dismiss(ctx)
+	if c.needsVerdict(now) {
+		if c = t.verifyLate(ctx, c); c == nil || (c.needsVerdict(now) && c.denial(now, object, member) != "") {
+			return Dismiss(ctx)
+		}
+		// Only a new connection can show the methods the caller's name.  A one-way call would not be sent again.
+		if !t.hasOwnName && c.name != t.principal {
+			if err := Dismiss(ctx); !servedcall.IsOneway(ctx) {
+				return err
+			}
+		}
 	}
-	reason := t.denial(now, object, member)
+	reason := c.denial(now, object, member)
 	if reason == "" {
 		return nil
 	}
-	err := python.PermissionError.New("%s may not call:%s.%s (%s)", cmp.Or(t.name, "a caller without a name"), object, member, reason)
+	err := python.PermissionError.New("%s may not call:%s.%s (%s)", cmp.Or(c.name, "a caller without a name"), object, member, reason)
 	if !t.hasLogged.Swap(true) { // The caller of a one-way method learns nothing.
 		t.guard.logDenial(ctx, err)
 	}
 	return err
 }
 
-func (t *gate) mustReconnect(now *policy) bool {
-	return t.client.hasUncheckedVoucher || t.client.MustReconnect(now.required)
+// verifyLate has the token verified that was not needed at the handshake, so that closing a cluster loses no
+// call.  It returns nil if that fails.
+func (t *gate) verifyLate(ctx context.Context, old *caller) *caller {
+	// The request must not take the served call's deadline or annotations along.
+	asking, cancel := context.WithTimeout(t.guard.life, NodeTimeout)
+	defer cancel()
+	verdict, err := t.guard.nodes.AuthenticateLate(asking, t.token, t.guard.self(old.object))
+	if err != nil || verdict.Refusal != "" {
+		return nil
+	}
+	c := newClient(ctx, t.token, verdict)
+	c.object = old.object
+	if !verdict.Verified { // That node has no secrets yet, and would admit this call.  The next call asks again.
+		c.proved.Secret = true
+		return t.newCaller(c)
+	}
+	verified := t.newCaller(c)
+	t.caller.Store(verified)
+	return verified
 }
 
-// denial returns why the client may not use a member, or "".
-func (t *gate) denial(now *policy, object, member string) string {
-	if reason := t.client.Missing(now.required); reason != "" {
+// needsVerdict reports whether the caller's token was not needed at its handshake, but is now.
+func (c *caller) needsVerdict(now *policy) bool {
+	return c.hasUncheckedVoucher || c.MustReconnect(now.required)
+}
+
+// denial returns why the caller may not use a member, or "".
+func (c *caller) denial(now *policy, object, member string) string {
+	if reason := c.Missing(now.required); reason != "" {
 		return reason
 	}
 	of := now.objects[object]
-	if t.client.IsNodeFor(object) || of == nil {
+	if c.IsNodeFor(object) || of == nil {
 		return ""
 	}
-	r := t.rights.Load()
+	r := c.rights.Load()
 	if r == nil || r.of != of {
-		r = &rights{of, of.denials(t.name, t.isLocal)}
-		t.rights.Store(r)
+		r = &rights{of, of.denials(c.name, c.isLocal)}
+		c.rights.Store(r)
 	}
 	if reason, isKnown := r.reasons[member]; isKnown {
 		return reason

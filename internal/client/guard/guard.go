@@ -42,6 +42,8 @@ type Options struct {
 type Nodes struct {
 	CallRules    func(ctx context.Context, object string, members []string) (Answer, error)
 	Authenticate func(ctx context.Context, token string, server python.URI) (Verdict, error)
+	// AuthenticateLate is for a token that the server has kept since a handshake at which none was needed.
+	AuthenticateLate func(ctx context.Context, token string, server python.URI) (Verdict, error)
 }
 
 // ErrNoClientCA says that the server would deny every direct call.
@@ -52,6 +54,7 @@ var ErrNoClientCA = errors.New("the nodes require a client certificate, and this
 type Guard struct {
 	opts     Options
 	nodes    Nodes
+	life     context.Context // ends when the guard stops
 	self     func(id string) python.URI
 	verifier Verifier
 	policy   atomic.Pointer[policy]
@@ -79,6 +82,7 @@ func (g *Guard) Start(ctx context.Context, self func(id string) python.URI, node
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx)) // the calls of a drain are checked too
+	g.life = ctx
 	var loop sync.WaitGroup
 	loop.Go(func() { g.follow(ctx) })
 	return func() {

@@ -103,7 +103,7 @@ func TestOpenClusterNeedsNoNodeUntilItIsClosed(t *testing.T) {
 	await(t, func() error { return routed.Call(t.Context(), "who", nil) })
 	c.setRules(`rules: [{who: local, may: all, may not: "call:bank.freeze"}]`)
 	awaitDenial(t, c.connect(uri, core.ProxyOptions{}), "freeze")
-	wantCaller(t, routed, "") // The router connects again, with a token that is verified.
+	wantCaller(t, routed, "")
 	for range 2 {
 		if badVoucher.Call(t.Context(), "who", nil) == nil {
 			t.Error("a token that was never verified still admits its client")
@@ -131,7 +131,7 @@ func TestServeOptsOut(t *testing.T) {
 func TestOwnValidatorNamesTheCaller(t *testing.T) {
 	t.Parallel()
 	validate := func(ctx context.Context, handshake any) (any, error) {
-		if handshake != "open sesame" {
+		if dict, _ := handshake.(map[string]any); handshake != "open sesame" && dict["password"] != "open sesame" {
 			return nil, errors.New("wrong password")
 		}
 		core.SetPrincipal(ctx, "joe")
@@ -159,6 +159,9 @@ func TestOwnValidatorNamesTheCaller(t *testing.T) {
 			continue
 		}
 		wantDenied(t, p, "freeze", "joe may not")
+		// For a routed call the validator sees the node, so the rules apply to the user whom that names.
+		routed := c.connect(c.routed("bank"), core.ProxyOptions{Handshake: map[string]any{"secret": ann, "password": "open sesame"}})
+		check(t, routed.Call(t.Context(), "freeze", nil))
 		wantDenied(t, c.connect(uri, core.ProxyOptions{Handshake: "open sesame"}), "who", "requires a secret")
 	}
 }

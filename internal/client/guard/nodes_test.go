@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -35,7 +36,8 @@ func TestCallbacksOfGuardedServers(t *testing.T) {
 	}
 	live, durable, foreign := new(listener), new(listener), new(listener)
 	check(t, service(ann).Call(t.Context(), "create_topic", nil, "jobs"))
-	check(t, service(owner).Call(t.Context(), "subscribe", nil, "prices", c.serve("live", live, naming.ServeOptions{})))
+	liveURI := c.serve("live", live, naming.ServeOptions{})
+	check(t, service(owner).Call(t.Context(), "subscribe", nil, "prices", liveURI))
 	check(t, service(owner).Call(t.Context(), "subscribe_durable", nil, "jobs", "workers", c.serve("durable", durable, naming.ServeOptions{})))
 	// Joe may neither serve nor call this object, so he must not reach it through a node.
 	check(t, service(joe).Call(t.Context(), "subscribe", nil, "prices", c.serve("foreign", foreign, naming.ServeOptions{})))
@@ -53,6 +55,18 @@ func TestCallbacksOfGuardedServers(t *testing.T) {
 	}
 	c.setRules(base + `, {who: joe, may: "call:foreign.event"}]`)
 	awaitDelivery(t, service(joe), foreign, "prices", "second")
+
+	// Nor may he add a topic of his own to a listener that a permitted user has subscribed.
+	check(t, service(joe).Call(t.Context(), "subscribe", nil, "joes", liveURI))
+	await(t, func() error {
+		if len(c.log.Lines("may not call:live.event")) > 0 || live.last.Load() == "forged" {
+			return nil
+		}
+		return errors.Join(errors.New("nothing has happened"), service(joe).Call(t.Context(), "publish", nil, "joes", "forged"))
+	})
+	if live.last.Load() == "forged" {
+		t.Error("a forged event has arrived")
+	}
 }
 
 func TestCallbackOutlastsTheClosing(t *testing.T) {
@@ -74,9 +88,9 @@ func (c *counter) Add() int64       { return c.n.Add(1) }
 func (c *counter) GetState() int64  { return c.n.Load() }
 func (c *counter) SetState(n int64) { c.n.Store(n) }
 
-func TestLeaderCallsOnlyMembersOfThePermittedName(t *testing.T) {
+func TestLeaderCallsOnlyMembersThatTheAuthorMayCall(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, true, `rules: [{who: [ann, bank], may: all}, {who: joe, may: ["register:mine", "call:mine.*"]}]`)
+	c := startCluster(t, true, `rules: [{who: [ann, bank], may: all}, {who: joe, may: [register, call], may not: "call:counters.*"}]`)
 	object := new(counter)
 	uri := c.serve("counters", object, naming.ServeOptions{})
 	define := func(secret, name string, definition map[string]any) error {
@@ -85,13 +99,33 @@ func TestLeaderCallsOnlyMembersOfThePermittedName(t *testing.T) {
 		check(t, err)
 		return c.connect(c.routed("Pyro.Replicator"), core.ProxyOptions{Handshake: secret}).Call(t.Context(), "define", nil, name, string(text))
 	}
-	err := define(joe, "mine", map[string]any{"members": []string{uri.String()}})
-	if err == nil || !strings.Contains(err.Error(), "may not call:counters") {
-		t.Errorf("a foreign server as a member: %v", err)
+	listed, group := map[string]any{"members": []string{uri.String()}}, map[string]any{"group": "counters"}
+	for _, definition := range []map[string]any{listed, group} {
+		if err := define(joe, "mine", definition); err == nil || !strings.Contains(err.Error(), "may not call:counters") {
+			t.Errorf("%v: got %v", definition, err)
+		}
 	}
-	check(t, define(ann, "counter", map[string]any{"group": "counters"}))
+	check(t, define(ann, "counter", listed))
+	check(t, define(ann, "counter", group))
 	check(t, c.connect(c.routed("counter"), core.ProxyOptions{Handshake: ann}).Call(t.Context(), "add", nil))
 	if object.n.Load() != 1 {
 		t.Errorf("the counter is %d", object.n.Load())
 	}
+}
+
+func TestClosingLosesNoOnewayCall(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, false, "")
+	object := new(bank)
+	uri := c.serve("bank", object, naming.ServeOptions{Object: expose.Options{Oneway: []string{"wipe"}}})
+	routed := c.connect(c.routed("bank"), core.ProxyOptions{Plain: true})
+	wantCaller(t, routed, "")
+	c.setRules(`rules: [{who: local, may: all}, {who: anyone, may: lookup}]`)
+	await(t, func() error { // The server's answer to a handshake shows that it has the rules.
+		var answer any
+		err := c.connect(uri, core.ProxyOptions{ValidateHandshake: func(a any) error { answer = a; return nil }}).Ping(t.Context())
+		return errors.Join(err, map[bool]error{true: errors.New("the server is still open")}[answer == "hello"])
+	})
+	check(t, routed.Call(t.Context(), "wipe", nil))
+	await(t, func() error { return map[bool]error{true: errors.New("the call is lost")}[object.changes.Load() != 1] })
 }

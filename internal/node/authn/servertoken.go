@@ -13,12 +13,23 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
+// checkToken checks a token for an audience.  isLate says that the server has kept the token since a handshake
+// at which none was needed.  Its age then does not count.
+func checkToken(check auth.Check, token, audience string, isLate bool) error {
+	check = auth.ForAudience(audience, check)
+	asToken := func(ctx context.Context, _ any) error { return check(ctx, map[string]any{"token": token}) }
+	if isLate {
+		return auth.Recheck(asToken, token)
+	}
+	return asToken(context.Background(), token)
+}
+
 // Verify checks a token that a client has presented to a server.  audience names that server.
-func (p Policy) Verify(token, audience string) naming.Authentication {
+func (p Policy) Verify(token, audience string, isLate bool) naming.Authentication {
 	if p.Secret == nil {
 		return naming.Authentication{}
 	}
-	err := auth.ForAudience(audience, p.Secret)(context.Background(), map[string]any{"token": token})
+	err := checkToken(p.Secret, token, audience, isLate)
 	if _, hidden := errors.AsType[*auth.Denied](err); hidden {
 		return naming.Authentication{Refusal: "the secret is wrong, or the address is not " + audience}
 	}
@@ -33,7 +44,7 @@ func (p Policy) Verify(token, audience string) naming.Authentication {
 // verify checks the vouchers of the nodes' gateways.
 func (p Policy) WithServerTokens(
 	self func(id string) python.URI,
-	verify func(ctx context.Context, token, audience string) (naming.Authentication, error),
+	verify func(ctx context.Context, token, audience string, isLate bool) (naming.Authentication, error),
 ) func(ctx context.Context, handshake any) (any, error) {
 	return func(ctx context.Context, handshake any) (any, error) {
 		object := core.CallInfoFrom(ctx).Object
@@ -47,7 +58,7 @@ func (p Policy) WithServerTokens(
 			return p.ValidateHandshake(ctx, handshake)
 		}
 		if vouched {
-			a, err := verify(ctx, token, self(object).String())
+			a, err := verify(ctx, token, self(object).String(), false)
 			if err != nil {
 				return nil, err
 			}

@@ -14,11 +14,7 @@ import (
 )
 
 // A voucher is "v1 NODE CALLER TOKEN", where the token's audience is the caller and the server.
-// One for the calls that a node makes on its own behalf has the other prefix, which only servers accept.
-const (
-	voucherPrefix = "v1 "
-	ownPrefix     = "n1 "
-)
+const voucherPrefix = "v1 "
 
 // Vouchers are the server tokens by which a node names the client whose calls it forwards.  Their
 // key never leaves the process, so only the issuer can verify them.
@@ -46,7 +42,10 @@ func Encode(ctx context.Context) string {
 // Issue returns a core.ProxyOptions.ServerToken for a caller from [Encode].
 func (v *Vouchers) Issue(node, caller string) func(python.URI) string {
 	caller = url.QueryEscape(caller)
-	return func(server python.URI) string { return v.issue(voucherPrefix, node, caller, server) }
+	return func(server python.URI) string {
+		token, _ := v.signer.TokenFor(caller + " " + server.String()) // the key is valid
+		return servertoken.Join(voucherPrefix+node+" "+caller+" "+token, voucherPrefix+caller, server)
+	}
 }
 
 // ownCaller stands for the node itself.  No result of [Encode] is equal to it.
@@ -55,28 +54,20 @@ const ownCaller = "N"
 // IssueOwn returns a server token for calls that the node makes on its own behalf.  The server applies no
 // rule to them, so the node must have checked the permission of the user who has asked for them.
 func (v *Vouchers) IssueOwn(node string, server python.URI) string {
-	return v.issue(ownPrefix, node, ownCaller, server)
-}
-
-func (v *Vouchers) issue(prefix, node, caller string, server python.URI) string {
-	token, _ := v.signer.TokenFor(caller + " " + server.String()) // the key is valid
-	return servertoken.Join(prefix+node+" "+caller+" "+token, prefix+caller, server)
+	return v.Issue(node, ownCaller)(server)
 }
 
 // Issuer returns the node that can verify a token, if that is a voucher.
 func Issuer(token string) (node string, ok bool) {
 	rest, ok := strings.CutPrefix(token, voucherPrefix)
-	if !ok {
-		rest, ok = strings.CutPrefix(token, ownPrefix)
-	}
 	node, _, _ = strings.Cut(rest, " ")
 	return node, ok
 }
 
-// Verify checks a voucher that was presented to a server.  audience names that server.
-func (v *Vouchers) Verify(voucher, audience string) naming.Authentication {
+// Verify checks a voucher that was presented to a server.  audience names that server.  See [checkToken] for isLate.
+func (v *Vouchers) Verify(voucher, audience string, isLate bool) naming.Authentication {
 	parts := strings.Split(voucher, " ")
-	if len(parts) != 4 || auth.ForAudience(parts[2]+" "+audience, v.tokens.Check)(context.Background(), parts[3]) != nil {
+	if len(parts) != 4 || checkToken(v.tokens.Check, parts[3], parts[2]+" "+audience, isLate) != nil {
 		return naming.Authentication{Refusal: "the node's token is not valid for " + audience}
 	}
 	if parts[2] == ownCaller {

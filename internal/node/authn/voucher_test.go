@@ -23,13 +23,17 @@ func TestVouchers(t *testing.T) {
 		}
 	}
 	for i := range voucher {
-		refused("truncated", v.Verify(voucher[:i], audience))
+		refused("truncated", v.Verify(voucher[:i], audience, false))
 	}
-	refused("another server", v.Verify(voucher, audience+"1"))
-	refused("another node", NewVouchers().Verify(voucher, audience))
-	refused("another caller", v.Verify(strings.Replace(voucher, "RSmith", "LSmith", 1), audience))
-	if got := v.Verify(voucher, audience); got != (naming.Authentication{Verified: true, Forwarded: true, Name: "Smith, Joe"}) {
+	refused("another server", v.Verify(voucher, audience+"1", false))
+	refused("another node", NewVouchers().Verify(voucher, audience, false))
+	refused("another caller", v.Verify(strings.Replace(voucher, "RSmith", "LSmith", 1), audience, false))
+	if got := v.Verify(voucher, audience, false); got != (naming.Authentication{Verified: true, Forwarded: true, Name: "Smith, Joe"}) {
 		t.Errorf("got %+v", got)
 	}
-	refused("replayed", v.Verify(voucher, audience))
+	if got := v.Verify(voucher, audience, true); !got.Verified {
+		t.Errorf("a late check of a used voucher: got %+v", got)
+	}
+	refused("a late check for another server", v.Verify(voucher, audience+"1", true))
+	refused("replayed", v.Verify(voucher, audience, false))
 }

@@ -32,6 +32,11 @@ func (s *Service) callReplicate(ctx context.Context, args []any) (any, error) {
 			return nil, err
 		}
 	}
+	mayCall, err := s.opts.Guard.Allowed(ctx, callAction)
+	if err != nil {
+		return nil, err
+	}
+	d.Foreign = d.foreignIDs(mayCall)
 	absent, err := s.try(ctx, name, &d)
 	if err != nil {
 		return nil, python.ValueError.New("%v", err)

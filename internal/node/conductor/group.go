@@ -33,7 +33,7 @@ func (d *Definition) endpointsIn(view *fsm.View, object string) (members []endpo
 	add := func(text, token string) {
 		uri, err := python.ParseURI(text)
 		if err == nil && len(members) < maxMembers && !slices.ContainsFunc(members, func(m endpoint) bool { return m.uri == uri }) {
-			members = append(members, endpoint{uri: uri, token: token, isOwn: token == "" && (uri.Object == object || uri.Object == d.Group)})
+			members = append(members, endpoint{uri: uri, token: token, getsToken: token == "" && d.getsToken(uri)})
 		}
 	}
 	for _, text := range d.Members {

@@ -10,11 +10,9 @@ import (
 
 // endpoint is the address and credential of a member.
 type endpoint struct {
-	uri   python.URI
-	token string // secret that the server supplied when it joined; empty for a stock server
-	// isOwn says that the server's id is the name of the object or of its group.  Whoever has defined the object may register
-	// that name, so the leader may identify itself to the server.  Anybody could otherwise call any server through it.
-	isOwn bool
+	uri       python.URI
+	token     string // secret that the server supplied when it joined; empty for a stock server
+	getsToken bool   // the leader identifies itself with [Options].OwnToken
 }
 
 func (e endpoint) kind() memberKind {

@@ -69,6 +69,7 @@ const (
 	registerAction = "register"
 	removeAction   = "remove"
 	publishAction  = "publish"
+	callAction     = "call"
 )
 
 // checkRunning returns an error that sends the client to another node, while this one starts.

@@ -7,8 +7,8 @@ import socket
 import ssl
 import threading
 import time
-from collections.abc import Iterator, Mapping
-from typing import Any
+from collections.abc import Callable, Iterator, Mapping
+from typing import Any, NamedTuple
 
 from Pyro5 import config, errors, protocol, socketutil
 from Pyro5.callcontext import current_context
@@ -26,6 +26,15 @@ _CHUNK = 1 << 20
 _MAX_READ_AHEAD = 1 << 20
 # Seconds that a wait lasts before its socket is watched, so that a short call does not pay for the watcher.
 _UNWATCHED = 0.05
+
+
+class KeptToken(NamedTuple):
+    """The token of a handshake, which the guard may have to verify later."""
+
+    token: str
+    audience: str
+    peer: Identity  # what the connection shows without the token
+    connection: Callable[[], Connection | None]  # a weak reference
 
 
 class Connection(socketutil.SocketConnection):  # type: ignore[misc]
@@ -54,6 +63,7 @@ class Connection(socketutil.SocketConnection):  # type: ignore[misc]
         self._is_shared = False  # whether a drain has come to this connection
         self.certificate: dict[str, Any] | None = self.getpeercert()
         subject = (self.certificate or {}).get("subject", ())
+        self.kept_token: KeptToken | None = None
         self.identity = Identity(dict(pair for part in subject for pair in part).get("commonName"))
 
     def read_header(self, *types: int) -> Message:

@@ -395,9 +395,10 @@ class Daemon:
         connection.idle_since = None
         self._activity.begin()
         try:
+            guard = self._dispatcher.guard
+            must_reconnect = guard and guard.needs_verdict(connection.identity) and not guard.verify_late(connection)
             objection = self._read_request(connection, request)
-            if (guard := self._dispatcher.guard) and guard.must_reconnect(connection.identity):
-                # The cluster was closed after the handshake. On this connection a valid user would stay denied.
+            if must_reconnect:
                 reason = errors.ConnectionClosedError("the cluster now restricts calls: connect again")
                 self._refuse(connection, request, reason)
                 return False

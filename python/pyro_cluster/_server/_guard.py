@@ -10,6 +10,7 @@ import re
 import ssl
 import threading
 import time
+import weakref
 from collections.abc import Iterable
 from typing import Any
 
@@ -17,7 +18,7 @@ from Pyro5 import errors
 
 from .._client._core import Client
 from .._io._runtime import run
-from ._connection import Connection
+from ._connection import Connection, KeptToken
 from ._context import Identity
 from ._reactor import REACTOR
 
@@ -129,15 +130,37 @@ class Guard:
         """Whether it matters who a caller is. If not, a call never needs the nodes."""
         return self._always_identifies or not self._policy.is_open
 
-    def must_reconnect(self, caller: Identity) -> bool:
+    def needs_verdict(self, caller: Identity) -> bool:
         """Report whether the caller's token was not needed at its handshake, but is now."""
         if caller.unchecked is None:
             return False
         return bool(self._policy.answer["secret"]) if caller.unchecked == "secret" else not self._policy.is_open
 
+    def verify_late(self, connection: Connection) -> bool:
+        """Identify the client by the token that was not needed at its handshake, so that closing a cluster loses no call.
+
+        If this fails, the client must connect again. Otherwise a valid user would stay denied.
+        """
+        kept = connection.kept_token
+        assert kept is not None
+        try:
+            answer = self._ask("authenticate", kept.token, kept.audience, True)
+        except (errors.PyroError, OSError, TypeError):  # A node of 0.10 does not take the last argument.
+            return False
+        if answer["refusal"]:
+            return False
+        if answer["verified"]:
+            connection.identity = _verified(kept.peer, answer)
+            if whole := kept.connection():  # A lane has only a copy of the identity.
+                whole.identity = connection.identity
+            return True
+        # That node has no secrets yet, and would admit this call. The next call asks again.
+        connection.identity = connection.identity._replace(token=True)
+        return not any(self._policy.denials(connection.identity).values())
+
     def allows(self, caller: Identity, member: str) -> bool:
         policy = self._policy
-        return policy.is_open or not (policy.denials(caller)[member] or self.must_reconnect(caller))
+        return policy.is_open or not (policy.denials(caller)[member] or self.needs_verdict(caller))
 
     def check(self, caller: Identity, member: str) -> None:
         policy = self._policy
@@ -180,19 +203,17 @@ class Guard:
         caller = Identity(name, local, certificate=bool(certificate))
         if not annotation:
             return caller
+        audience = f"PYRO:{target}@{self.location}"
+        connection.kept_token = KeptToken(token, audience, caller, weakref.ref(connection))
         if not self._policy.answer["secret"]:
             if _is_user_token(token):
                 return caller._replace(unchecked="secret")
             if not self.identifies:
                 return caller._replace(name=None, unchecked="voucher")  # The certificate is that of a node.
 
-        answer = self._verify(key, token, f"PYRO:{target}@{self.location}")
-        if answer["forwarded"]:
-            return Identity(answer["name"] or None, answer["local"], token=True, certificate=True)
-        if answer.get("node"):
-            return Identity(name, local, token=True, certificate=True, is_node=True)
+        answer = self._verify(key, token, audience)
         if answer["verified"]:
-            return caller._replace(name=answer["name"] or name, token=True)
+            return _verified(caller, answer)
         return caller._replace(unchecked="secret" if _is_user_token(token) else None)  # That node has no secrets yet.
 
     def _verify(self, key: str, token: str, audience: str) -> dict[str, Any]:
@@ -236,6 +257,15 @@ class Guard:
             self._outage = True
         if not self._closed:
             REACTOR.call_later(_POLL_INTERVAL, self._poll)
+
+
+def _verified(peer: Identity, answer: dict[str, Any]) -> Identity:
+    """Combine the verdict on a valid token with what the connection itself shows."""
+    if answer["forwarded"]:
+        return Identity(answer["name"] or None, answer["local"], token=True, certificate=True)
+    if answer.get("node"):
+        return peer._replace(token=True, certificate=True, is_node=True)
+    return peer._replace(name=answer["name"] or peer.name, token=True)
 
 
 def _is_user_token(token: str) -> bool:

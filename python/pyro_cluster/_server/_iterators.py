@@ -78,7 +78,9 @@ class Iterators:
         if (entry := self._open.get(streamId)) is None:
             raise errors.PyroError("item stream terminated")
         step, call = CURRENT.get(), entry.context[CURRENT]
-        if step.caller != call.caller and self._guard and self._guard.identifies:
+        # The caller of a connection gets a name if the cluster is closed while it reads.
+        was_identified_late = call._identity.unchecked and entry.reader is current_context.client
+        if step.caller != call.caller and not was_identified_late and self._guard and self._guard.identifies:
             raise PermissionError("the iterator belongs to another caller")
         entry.reader, entry.lingers_until = current_context.client, math.inf
         current_context.client.latest_iterator = streamId

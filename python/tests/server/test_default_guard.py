@@ -8,6 +8,7 @@ import Pyro5.api
 import Pyro5.errors
 import pyro_cluster as pc
 import pytest
+from pyro_cluster._settings._token import server_token
 from pyro_cluster.testing import LocalCluster
 from waiting import wait_until
 
@@ -21,6 +22,13 @@ class Listener:
 
     def who(self):
         return pc.current_call().caller
+
+    def count(self):
+        yield from range(3)
+
+    @Pyro5.api.oneway
+    def note(self, message):
+        self.messages.append(message)
 
     def event(self, event):
         self.messages.append(event["msg"])
@@ -101,6 +109,29 @@ def test_callers_are_identified_once_there_are_rules(tmp_path):
         assert routed.who() is None
         events.publish("prices", "closed")
         wait_until(lambda: listener.messages == ["open", "closed"])
+
+
+def test_introducing_secrets_loses_no_stream_and_no_oneway_call(tmp_path, connect):
+    config, secrets = tmp_path / "node.yaml", tmp_path / "secrets"
+    config.write_text("log-level: info")
+    secrets.write_text(f"{LISTENER}\n{JOE}")
+    listener = Listener()
+    with (
+        LocalCluster(1, ["--config", str(config)]) as nodes,
+        serving(nodes, "shop", listener, LISTENER) as server,
+        connect(nodes.address, secret=JOE, timeout=60) as cluster,
+        stock(server.uri, token=server_token(JOE, server.uri)) as other,
+    ):
+        items = iter(cluster.proxy(server.uri).count())
+        assert next(items) == 0
+        config.write_text(f"secret-file: {secrets}")
+        nodes.kill(0)
+        nodes.start(0)
+        wait_until(lambda: is_denied(server.uri))
+
+        other.note("once")
+        assert (list(items), other.who()) == ([1, 2], "joe")
+        wait_until(lambda: listener.messages == ["once"])
 
 
 def test_nodes_call_only_the_listeners_of_permitted_subscribers(tmp_path, caplog):
