@@ -165,8 +165,14 @@ func (p *Proxy) firstMembers(ctx context.Context) error {
 
 // refetch renews the list after a failure, unless that was just done.
 func (p *Proxy) refetch(now int64) {
-	if now-p.fetched.Load() >= int64(min(refetchDelay, p.opts.Refresh)) {
-		p.startFetch()
+	isDue := func() bool { return now-p.fetched.Load() >= int64(min(refetchDelay, p.opts.Refresh)) }
+	if !isDue() {
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if isDue() { // Another call may have made a whole fetch while this one waited for the lock.
+		p.startFetchLocked()
 	}
 }
 
@@ -175,6 +181,10 @@ func (p *Proxy) refetch(now int64) {
 func (p *Proxy) startFetch() *fetch {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	return p.startFetchLocked()
+}
+
+func (p *Proxy) startFetchLocked() *fetch {
 	if p.fetch != nil {
 		return p.fetch
 	}
