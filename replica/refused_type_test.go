@@ -18,6 +18,11 @@ func TestLoggedCallKeepsItsEffectDespiteJSONTags(t *testing.T) {
 	}
 	value := map[string]any{"account_id": "irmen"}
 	deposit := &expose.Method{Name: "deposit", Func: func(context.Context, []any) (any, error) {
+		elsewhere := make(chan error)
+		go func() { elsewhere <- python.Convert(new(payment), value) }()
+		if <-elsewhere == nil {
+			t.Error("the type is accepted in another goroutine meanwhile")
+		}
 		var p payment
 		err := python.Convert(&p, value)
 		return p.AccountID, err
@@ -34,8 +39,5 @@ func TestLoggedCallKeepsItsEffectDespiteJSONTags(t *testing.T) {
 	})
 	if len(log.Lines("account_id")) != 1 {
 		t.Errorf("the log does not name the tag once: %q", log.Lines(""))
-	}
-	if python.Convert(new(payment), value) == nil {
-		t.Error("the type is accepted outside of a logged call")
 	}
 }

@@ -109,7 +109,13 @@ func (s *state) run(c *call, seed [32]byte) (o outcome, took time.Duration) {
 		s.sum = crc32.Update(s.sum, castagnoli, o.payload)
 	}()
 	began := time.Now()
-	result, err := s.call(ctx, c)
+	var result any
+	var err error
+	if s.tracksReplies { // The log of a primary has states, and no calls.
+		result, err = s.call(ctx, c)
+	} else {
+		loggedcall.Run(func() { result, err = s.call(ctx, c) })
+	}
 	o = s.outcome(c, result, err)
 	return o, time.Since(began)
 }
@@ -138,10 +144,6 @@ func (s *state) call(ctx context.Context, c *call) (result any, err error) {
 	}()
 	s.running.Enter()
 	defer s.running.Leave()
-	if !s.tracksReplies { // The log of a primary has states, and no calls.
-		loggedcall.Begin()
-		defer loggedcall.End()
-	}
 	m := s.methods[c.method]
 	format := c.format()
 	if m.Ordered {

@@ -1,19 +1,34 @@
-// Package loggedcall tells the serializers that a replica of this process is running a call from its log.
+// Package loggedcall tells the serializers that they are used by a method which a replica runs from its log.
 //
 // Stored data: such a call may have been acknowledged by an earlier release, and must have the same effect
 // again.  So a check that a later release has added must not make it fail.  A conversion has no context
-// through which it could learn that.
+// through which it could learn that, and other goroutines must keep their checks, so it looks at its stack.
 package loggedcall
 
-import "sync/atomic"
+import (
+	"reflect"
+	"runtime"
+	"slices"
+)
 
-var running atomic.Int32
+// Run runs the method of a logged call.
+//
+//go:noinline
+func Run(method func()) { method() }
 
-// Begin marks the start of a logged call.  [End] must follow.
-func Begin() { running.Add(1) }
+var entry = reflect.ValueOf(Run).Pointer()
 
-// End marks the end of a logged call.
-func End() { running.Add(-1) }
-
-// IsRunning reports whether any goroutine is between [Begin] and [End].
-func IsRunning() bool { return running.Load() > 0 }
+// IsRunning reports whether this goroutine is within [Run].  It is slow, so ask only after a check has failed.
+func IsRunning() bool {
+	isOfRun := func(pc uintptr) bool {
+		f := runtime.FuncForPC(pc - 1)
+		return f != nil && f.Entry() == entry
+	}
+	var stack [64]uintptr
+	for skip := 1; ; skip += len(stack) {
+		n := runtime.Callers(skip, stack[:])
+		if found := slices.ContainsFunc(stack[:n], isOfRun); found || n < len(stack) {
+			return found
+		}
+	}
+}
