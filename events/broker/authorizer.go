@@ -138,17 +138,22 @@ func (r *authorizer) mayReceive(ctx context.Context, topic string, by ...string)
 	return len(by) == 0, nil
 }
 
-// mayCallBack reports whether the node may identify itself when it calls a callback's method.  A server that
-// enforces the ACL then applies no rule.  So each subscriber must be allowed to serve that object or to call that
-// method, or it could have a node call any server.  A subscription does not say who has asked for which topic.
-func (r *authorizer) mayCallBack(ctx context.Context, callback python.URI, method string, by ...string) bool {
+// mayCallBack reports whether the node may identify itself when it delivers an event to a callback's method.  A
+// server that enforces the ACL then applies no rule.  So whoever has asked for the topic must be allowed to serve
+// that object or to call that method, or it could have a node call any server.
+//
+// A subscription does not say who has asked for which topic, so each subscriber counts that may receive it.  Such a
+// one can withhold the event in this way, but it could unsubscribe the callback too.
+func (r *authorizer) mayCallBack(ctx context.Context, callback python.URI, method, topic string, by ...string) bool {
 	may := func(who, action, name string) bool {
 		allowed, err := r.Allowed(r.As(ctx, who), action)
 		return err == nil && allowed(name)
 	}
-	return !slices.ContainsFunc(by, func(who string) bool {
-		return !may(who, registerAction, callback.Object) && !may(who, callAction, callback.Object+"."+method)
-	})
+	isPermitted := func(who string) bool {
+		return may(who, registerAction, callback.Object) || may(who, callAction, callback.Object+"."+method)
+	}
+	isSuspect := func(who string) bool { return !isPermitted(who) && may(who, subscribeAction, topic) }
+	return (len(by) == 0 || slices.ContainsFunc(by, isPermitted)) && !slices.ContainsFunc(by, isSuspect)
 }
 
 // denied returns the topics to which the caller may not publish, with the number of their events.

@@ -210,7 +210,7 @@ func (cs *pushConsumers) start(t *fsm.Topic, x *fsm.Cursor, l consumer, timeout 
 		c.stateMu.Lock()
 		by := c.consumer.by
 		c.stateMu.Unlock()
-		return cs.auth.mayCallBack(cs.ctx, uri, c.method(), by)
+		return cs.auth.mayCallBack(cs.ctx, uri, c.method(), c.id.topic, by)
 	})
 	life, abort := context.WithCancel(cs.ctx)
 	ctx, stop := context.WithCancel(life)

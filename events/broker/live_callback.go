@@ -207,8 +207,9 @@ func (c *callbacks) takeOver(cb *callback, moved, first bool) {
 	now := time.Now()
 	w := &worker{host: c.host, uri: uri, queue: newQueue(policyOf(cb.sub), cb.sub.Queue, c.drop), begin: now, modified: cb.sub.Modified}
 	w.by.Store(new(cb.sub.By))
+	w.topic.Store(new(""))
 	w.proxy = w.newProxy(uri, c.proxy, cb.sub.Serializer, func() bool {
-		return c.auth.mayCallBack(c.ctx, uri, eventMethod, *w.by.Load()...)
+		return c.auth.mayCallBack(c.ctx, uri, eventMethod, *w.topic.Load(), *w.by.Load()...)
 	})
 	switch {
 	case first:

@@ -34,7 +34,7 @@ type fence struct {
 	hasRaised   atomic.Bool               // a call has raised since the last checkConnection
 
 	mayIdentify   func() bool // the subscribers' permissions allow the node to present its server token
-	hasIdentified atomic.Bool // they did so when the latest connection was made
+	hasIdentified atomic.Bool // they did so at the latest connection or call
 
 	uncheckedAt time.Time // the latest failure that may have been this node's own; see isExcused
 }
@@ -64,17 +64,14 @@ func (f *fence) newProxy(uri python.URI, opts core.ProxyOptions, serializer stri
 // call calls a callback through a proxy from newProxy. The lease must last until the
 // request has begun.
 func (f *fence) call(ctx context.Context, callback *core.Proxy, method string, args ...any) error {
-	if f.hasIdentified.Load() && !f.mayIdentify() {
-		callback.Release()
+	if may := f.mayIdentify(); f.hasIdentified.Swap(may) != may {
+		callback.Release() // Only a new connection can present the token, or do without it.
 	}
 	f.inflight.Add(1)
 	defer f.inflight.Add(-1)
 	err := callback.Call(ctx, method, nil, args...)
 	if resultOf(err) == callbackRaised {
 		f.hasRaised.Store(true)
-	}
-	if errors.Is(err, python.PermissionError) && !f.hasIdentified.Load() && f.mayIdentify() {
-		callback.Release() // The subscriber has got the permission meanwhile, and the next connection shows that.
 	}
 	return err
 }

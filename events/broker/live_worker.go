@@ -43,7 +43,8 @@ type worker struct {
 	failingSince time.Time   // since when all attempts have failed in a way that ends the subscription; zero if none has
 	retired      bool        // another node has taken over
 
-	by atomic.Pointer[[]string] // who subscribed the callback
+	by    atomic.Pointer[[]string] // who subscribed the callback
+	topic atomic.Pointer[string]   // of the latest event, in lower case
 }
 
 // run delivers the queued events until the queue ends.
@@ -101,9 +102,11 @@ func eventDict(e *protocol.Event) (map[string]any, error) {
 // deliver calls the callback with an event, and retries as long as the call certainly did not
 // execute. It returns false if the callback may not have got the event.
 func (w *worker) deliver(e *routed, missed loss) bool {
-	may, err := w.auth.mayReceive(w.ctx, foldTopic(e.Topic), *w.by.Load()...)
+	topic := foldTopic(e.Topic)
+	w.topic.Store(&topic)
+	may, err := w.auth.mayReceive(w.ctx, topic, *w.by.Load()...)
 	for err != nil && deadline.Sleep(w.ctx, 100*time.Millisecond) { // a node that has just started asks the others for the rules
-		may, err = w.auth.mayReceive(w.ctx, foldTopic(e.Topic), *w.by.Load()...)
+		may, err = w.auth.mayReceive(w.ctx, topic, *w.by.Load()...)
 	}
 	if !may {
 		w.drop(dropDenied, 1)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/acl"
 	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/auth"
 	"github.com/pyro-cluster/pyro-cluster/core/certs"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
@@ -159,9 +160,8 @@ func TestOwnValidatorNamesTheCaller(t *testing.T) {
 			continue
 		}
 		wantDenied(t, p, "freeze", "joe may not")
-		// For a routed call the validator sees the node, so the rules apply to the user whom that names.
 		routed := c.connect(c.routed("bank"), core.ProxyOptions{Handshake: map[string]any{"secret": ann, "password": "open sesame"}})
-		check(t, routed.Call(t.Context(), "freeze", nil))
+		wantDenied(t, routed, "freeze", "joe may not")
 		wantDenied(t, c.connect(uri, core.ProxyOptions{Handshake: "open sesame"}), "who", "requires a secret")
 	}
 }
@@ -230,5 +230,9 @@ func TestServerMustAskForCertificates(t *testing.T) {
 		}
 	}
 	c.serve("till", new(bank), naming.ServeOptions{NoACL: true})
+	// For a routed call a validator sees the node's certificate.  The rules still apply to the user.
+	c.setRules(`rules: [{who: bank, may: all}]`)
+	c.serve("named", new(bank), naming.ServeOptions{Daemon: core.DaemonOptions{TLS: mutual.Server(), ValidateHandshake: auth.Require(auth.Named)}})
+	check(t, c.connect(c.routed("named"), c.proxy).Call(t.Context(), "who", nil))
 	wantCaller(t, c.connect(c.serve("shop", new(bank), naming.ServeOptions{Daemon: core.DaemonOptions{TLS: mutual.Server()}}), c.proxy), "bank")
 }

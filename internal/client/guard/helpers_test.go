@@ -22,6 +22,7 @@ import (
 const (
 	ann   = "ann:00112233445566778899"
 	joe   = "joe:0123456789abcdef"
+	eve   = "eve:ffeeddccbbaa99887766"
 	owner = "bank:fedcba9876543210"
 
 	rules = `rules: [{who: ann, may: all}, {who: bank, may: register}, {who: joe, may: [lookup, "call:bank.who"]}]`
@@ -47,7 +48,7 @@ type cluster struct {
 
 func startCluster(t *testing.T, hasSecrets bool, acl string, configure ...func(*server.Config)) *cluster {
 	file := filepath.Join(t.TempDir(), "secrets")
-	check(t, os.WriteFile(file, []byte(ann+"\n"+joe+"\n"+owner), 0o600))
+	check(t, os.WriteFile(file, []byte(ann+"\n"+joe+"\n"+eve+"\n"+owner), 0o600))
 	secrets, err := auth.SecretFile(file)
 	check(t, err)
 	return &cluster{t: t, log: new(testlog.Log), nodes: servertest.Start(t, 1, func(_ int, cfg *server.Config) {

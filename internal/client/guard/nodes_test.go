@@ -29,7 +29,7 @@ func awaitDelivery(t *testing.T, events *core.Proxy, l *listener, topic, message
 
 func TestCallbacksOfGuardedServers(t *testing.T) {
 	t.Parallel()
-	const base = `rules: [{who: ann, may: all}, {who: bank, may: ["register:*", subscribe]}, {who: joe, may: [subscribe, publish]}`
+	const base = `rules: [{who: ann, may: all}, {who: bank, may: ["register:*", subscribe]}, {who: joe, may: [subscribe, publish]}, {who: eve, may: "subscribe:eves"}`
 	c := startCluster(t, true, base+"]")
 	service := func(secret string) *core.Proxy {
 		return c.connect(c.routed("Pyro.EventService"), core.ProxyOptions{Handshake: secret})
@@ -56,17 +56,21 @@ func TestCallbacksOfGuardedServers(t *testing.T) {
 	c.setRules(base + `, {who: joe, may: "call:foreign.event"}]`)
 	awaitDelivery(t, service(joe), foreign, "prices", "second")
 
-	// Nor may he add a topic of his own to a listener that a permitted user has subscribed.
-	check(t, service(joe).Call(t.Context(), "subscribe", nil, "joes", liveURI))
+	// Eve adds a topic of her own to a listener.  That neither reaches it, nor keeps its other topics away.
+	check(t, service(eve).Call(t.Context(), "subscribe", nil, "eves", liveURI))
 	await(t, func() error {
 		if len(c.log.Lines("may not call:live.event")) > 0 || live.last.Load() == "forged" {
 			return nil
 		}
-		return errors.Join(errors.New("nothing has happened"), service(joe).Call(t.Context(), "publish", nil, "joes", "forged"))
+		return errors.Join(errors.New("nothing has happened"), service(joe).Call(t.Context(), "publish", nil, "eves", "forged"))
 	})
 	if live.last.Load() == "forged" {
 		t.Error("a forged event has arrived")
 	}
+	check(t, service(joe).Call(t.Context(), "publish", nil, "prices", "third"))
+	await(t, func() error {
+		return map[bool]error{true: errors.New("the event is lost")}[live.last.Load() != "third"]
+	})
 }
 
 func TestCallbackOutlastsTheClosing(t *testing.T) {
@@ -101,7 +105,7 @@ func TestLeaderCallsOnlyMembersThatTheAuthorMayCall(t *testing.T) {
 	}
 	listed, group := map[string]any{"members": []string{uri.String()}}, map[string]any{"group": "counters"}
 	for _, definition := range []map[string]any{listed, group} {
-		if err := define(joe, "mine", definition); err == nil || !strings.Contains(err.Error(), "may not call:counters") {
+		if err := define(joe, "mine", definition); err == nil || !strings.Contains(err.Error(), "you need call:counters.*") {
 			t.Errorf("%v: got %v", definition, err)
 		}
 	}

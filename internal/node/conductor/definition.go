@@ -36,9 +36,9 @@ type Definition struct {
 	// SeedSize is a sidecar's measure of the data that the object began with, or zero.  The nodes only
 	// store it.
 	SeedSize int `json:"seed_size,omitempty" pyro:"seed_size"`
-	// Foreign has the ids of the members, or the group, that the author of the definition may not call.  The
-	// nodes set it.  The leader does not identify itself to those servers, or anybody could call any server through it.
-	Foreign []string `json:"foreign,omitempty" pyro:"foreign"`
+	// Callable has the ids of the members, or the group, all of whose methods the author of the definition was allowed to call.
+	// The nodes set it.  The leader identifies itself only to those servers, or anybody could call any server through it.
+	Callable []string `json:"callable,omitempty" pyro:"callable"`
 }
 
 // settings are stored, as JSON, in the settings of the object's topic.
@@ -89,15 +89,15 @@ func (d *Definition) isOfPackage(object string) bool {
 	return d.Group == object && d.Get == joinedGet && d.Set == joinedSet
 }
 
-// foreignIDs returns the value of Foreign for an author with these permissions.
-func (d *Definition) foreignIDs(mayCall func(method string) bool) (ids []string) {
+// callableIDs returns the value of Callable for an author with these permissions.
+func (d *Definition) callableIDs(mayCall func(method string) bool) (ids []string) {
 	all := []string{d.Group}
 	for _, text := range d.Members {
 		uri, _ := python.ParseURI(text) // check has parsed it
 		all = append(all, uri.Object)
 	}
 	for _, id := range all {
-		if id != "" && !slices.Contains(ids, id) && !mayCall(id+".*") {
+		if id != "" && !slices.Contains(ids, id) && mayCall(id+".*") {
 			ids = append(ids, id)
 		}
 	}
@@ -107,7 +107,7 @@ func (d *Definition) foreignIDs(mayCall func(method string) bool) (ids []string)
 // getsToken reports whether the leader identifies itself to a member.  Any server can be added to a
 // group, so there only the group's own name counts.
 func (d *Definition) getsToken(member python.URI) bool {
-	return !d.hasPackageMethods() && (d.Group == "" || d.Group == member.Object) && !slices.Contains(d.Foreign, member.Object)
+	return !d.hasPackageMethods() && (d.Group == "" || d.Group == member.Object) && slices.Contains(d.Callable, member.Object)
 }
 
 // isURI reports whether text is a spelling of uri.
