@@ -2,6 +2,8 @@ package replica
 
 import (
 	"context"
+	"errors"
+	"sync"
 	"testing"
 	"testing/synctest"
 
@@ -18,14 +20,17 @@ func TestLoggedCallKeepsItsEffectDespiteJSONTags(t *testing.T) {
 	}
 	value := map[string]any{"account_id": "irmen"}
 	deposit := &expose.Method{Name: "deposit", Func: func(context.Context, []any) (any, error) {
-		elsewhere := make(chan error)
-		go func() { elsewhere <- python.Convert(new(payment), value) }()
-		if <-elsewhere == nil {
-			t.Error("the type is accepted in another goroutine meanwhile")
-		}
 		var p payment
-		err := python.Convert(&p, value)
-		return p.AccountID, err
+		var readErr, sendErr error
+		var others sync.WaitGroup
+		others.Go(func() { readErr = python.Convert(&p, value) })
+		others.Go(func() { _, sendErr = python.Msgpack{}.AppendValue(nil, payment{}) })
+		others.Wait()
+		if sendErr == nil {
+			t.Error("another goroutine has sent the type meanwhile")
+		}
+		_, err := python.Msgpack{}.AppendValue(nil, p)
+		return p.AccountID, errors.Join(readErr, err)
 	}}
 	synctest.Test(t, func(t *testing.T) {
 		w := newTestbed(t)

@@ -110,3 +110,9 @@ func (n *Node) vouch(ctx context.Context) (caller string, token func(python.URI)
 func (n *Node) ownToken(server python.URI) string {
 	return n.vouchers.IssueOwn(n.raft.Load().ID(), server)
 }
+
+// isUnrestricted reports whether the ACL lets everybody call all methods of an object.
+func (n *Node) isUnrestricted(object string) bool {
+	isRestricted, _ := n.guard.Rules().Restricts(object)
+	return !isRestricted
+}

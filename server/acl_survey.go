@@ -155,7 +155,7 @@ func (n *Node) confirms(ctx context.Context, uri python.URI) (hasGuard, hasConfi
 	defer cancel()
 	opts := n.dial
 	opts.Serializer, opts.MaxMessageBytes = "serpent", 1<<20
-	ctx = core.WithAnnotation(ctx, servertoken.GreetingRequest, []byte{})
+	opts.ConnectAnnotations = core.Annotations{servertoken.GreetingRequest: {}}
 	var hasGreeted atomic.Bool
 	opts.ValidateHandshake = func(greeting any) error {
 		hasGreeted.Store(greeting == servertoken.Greeting)

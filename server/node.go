@@ -105,7 +105,7 @@ func New(cfg Config) (*Node, error) {
 	n.events = broker.New(broker.Options{Proxy: n.dial, Guard: n.guard, OwnToken: n.ownToken, CountJobs: n.countJobs, Logger: n.log})
 	n.conductor = conductor.New(conductor.Options{
 		Proxy: n.dial, Guard: n.guard, Logger: n.log, PrimaryTimeout: cfg.PrimaryTimeout, Ready: n.checkReady, Caller: authn.Encode,
-		OwnToken: n.ownToken,
+		OwnToken: n.ownToken, IsUnrestricted: n.isUnrestricted,
 		Transfer: func(ctx context.Context, node string) error { return n.raft.Load().TransferLeadership(ctx, node) },
 
 		SpreadClients: cfg.Limits.MaxRate > 0,

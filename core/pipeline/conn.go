@@ -43,7 +43,6 @@ type Conn struct {
 	wire   *wire.Conn
 	object string
 	meta   core.Metadata
-	answer any
 	secure bool // the connection uses TLS
 
 	stableIDs bool // the server takes call ids
@@ -149,14 +148,10 @@ func (c *Conn) handshake(data any, token string) error {
 	if contracts, ok := m.Annotation(wire.AnnotationContracts); ok {
 		c.meta.Contracts = expose.ParseContracts(contracts)
 	}
-	c.answer = dict["handshake"]
 	c.stableIDs = m.HasAnnotation(callmeta.IDAnnotation)
 	c.meta.Methods, c.meta.Oneway, c.meta.Attrs, err = dial.ParseMetadata(dict["meta"])
 	return err
 }
-
-// Answer returns the server's answer to the handshake.
-func (c *Conn) Answer() any { return c.answer }
 
 // refusal is the reason for which a server has refused the handshake.
 type refusal string

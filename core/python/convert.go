@@ -16,6 +16,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/limits"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/loggedcall"
 )
 
 // Convert stores a decoded value in out, a non-nil pointer.  An assignable value is stored as it
@@ -642,7 +643,7 @@ func convertDict(dst reflect.Value, value any) error {
 
 // convertStruct stores each item of a dict in the struct field with the same name.
 func convertStruct(dst reflect.Value, value any, depth int) error {
-	if err := checkTagsOfValue(dst.Type()); err != nil {
+	if err := checkTagsOfValue(dst.Type(), loggedcall.MayBeRunning); err != nil {
 		return err
 	}
 	var items map[string]any

@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-
-	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/loggedcall"
 )
 
 // Many structs have json tags already, and their authors expect those to name and hide fields on the
@@ -41,9 +39,9 @@ func checkTags(t reflect.Type) error {
 
 // checkTagsOfValue is checkTags for a value that is being written or read.  In a logged call of a replica it
 // only warns, because the replica would otherwise lose a change that an earlier release has acknowledged.
-func checkTagsOfValue(t reflect.Type) error {
+func checkTagsOfValue(t reflect.Type, isInLoggedCall func() bool) error {
 	err := checkTags(t)
-	if err == nil || !loggedcall.IsRunning() {
+	if err == nil || !isInLoggedCall() {
 		return err
 	}
 	if _, hasWarned := toleratedTypes.LoadOrStore(t, nil); !hasWarned {

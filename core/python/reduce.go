@@ -14,6 +14,7 @@ import (
 	"unicode"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/limits"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/loggedcall"
 )
 
 // reduce turns any Go value into one of the types that all writers know: nil, bool, int64,
@@ -229,7 +230,8 @@ func reduceStruct(rv reflect.Value) (any, error) {
 	if len(fields) == 0 && rv.NumField() > 0 {
 		return nil, fmt.Errorf("%s has no exported fields", rv.Type())
 	}
-	if err := checkTagsOfValue(rv.Type()); err != nil {
+	// No other goroutine may send a hidden field just because a logged call runs meanwhile.
+	if err := checkTagsOfValue(rv.Type(), loggedcall.IsRunning); err != nil {
 		return nil, err
 	}
 	return appendFields(make(Dict, 0, len(fields)), rv, fields), nil

@@ -13,6 +13,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/errcode"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/evidence"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/tcpdial"
+	"github.com/pyro-cluster/pyro-cluster/internal/client/servertoken"
 )
 
 const (
@@ -34,7 +35,8 @@ type fence struct {
 	hasRaised   atomic.Bool               // a call has raised since the last checkConnection
 
 	mayIdentify   func() bool // the subscribers' permissions allow the node to present its server token
-	hasIdentified atomic.Bool // they did so at the latest connection or call
+	hasIdentified atomic.Bool // they did so when the latest connection was made
+	isGuarded     atomic.Bool // the server of the latest connection enforces the ACL
 
 	uncheckedAt time.Time // the latest failure that may have been this node's own; see isExcused
 }
@@ -43,6 +45,11 @@ type fence struct {
 // each call gets an answer, so that the fence can tell where a request begins.
 func (f *fence) newProxy(uri python.URI, opts core.ProxyOptions, serializer string, mayIdentify func() bool) *core.Proxy {
 	f.mayIdentify = mayIdentify
+	opts.ConnectAnnotations = core.Annotations{servertoken.GreetingRequest: {}}
+	opts.ValidateHandshake = func(answer any) error {
+		f.isGuarded.Store(answer == any(servertoken.Greeting))
+		return nil
+	}
 	if ownToken := opts.ServerToken; ownToken != nil {
 		opts.ServerToken = func(uri python.URI) string {
 			may := mayIdentify()
@@ -64,7 +71,8 @@ func (f *fence) newProxy(uri python.URI, opts core.ProxyOptions, serializer stri
 // call calls a callback through a proxy from newProxy. The lease must last until the
 // request has begun.
 func (f *fence) call(ctx context.Context, callback *core.Proxy, method string, args ...any) error {
-	if may := f.mayIdentify(); f.hasIdentified.Swap(may) != may {
+	// Any other server ignores the token, and would lose its session instance with the connection.
+	if f.isGuarded.Load() && f.hasIdentified.Load() != f.mayIdentify() {
 		callback.Release() // Only a new connection can present the token, or do without it.
 	}
 	f.inflight.Add(1)

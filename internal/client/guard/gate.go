@@ -3,10 +3,7 @@ package guard
 import (
 	"cmp"
 	"context"
-	"crypto/x509"
 	"log/slog"
-	"net/url"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -68,7 +65,7 @@ func (g *Guard) ValidateHandshake(ctx context.Context, hello any) (answer any, e
 		name = auth.NameOf(info.PeerCertificate())
 	}
 	core.SetPrincipal(ctx, name)
-	t := &gate{guard: g, principal: name, hasOwnName: hasOwnName, isPeersName: hasOwnName && isNameIn(info.PeerCertificate(), name)}
+	t := &gate{guard: g, principal: name, hasOwnName: hasOwnName}
 	peer, dialed := info.Peer, servedcall.DialedAddr(ctx)
 	t.isPeerLocal = sync.OnceValue(func() bool { return peeraddr.IsLocal(peer, dialed) })
 	_, t.token = servertoken.Presented(ctx)
@@ -102,7 +99,6 @@ type gate struct {
 	guard       *Guard
 	principal   string // as the methods see it
 	hasOwnName  bool   // the program's validator has set principal
-	isPeersName bool   // that name is in the certificate, which for a forwarded call is the node's
 	token       string
 	isPeerLocal func() bool
 	caller      atomic.Pointer[caller] // changes only if the token is verified late
@@ -128,16 +124,11 @@ func (t *gate) newCaller(c Client) *caller {
 	if c.Forwarded {
 		name, isLocal = c.Name, func() bool { return c.Local }
 	}
-	if t.hasOwnName && !(c.Forwarded && t.isPeersName) {
+	// For a forwarded call the validator has seen the node's certificate, so a user that the node names comes first.
+	if t.hasOwnName && (!c.Forwarded || c.Name == "") {
 		name = t.principal
 	}
 	return &caller{Client: c, name: name, isLocal: isLocal}
-}
-
-func isNameIn(certificate *x509.Certificate, name string) bool {
-	return certificate != nil && (name == certificate.Subject.CommonName ||
-		slices.Contains(certificate.DNSNames, name) || slices.Contains(certificate.EmailAddresses, name) ||
-		slices.ContainsFunc(certificate.URIs, func(u *url.URL) bool { return u.String() == name }))
 }
 
 // Allows implements [servedcall.Gate].

@@ -161,7 +161,7 @@ func TestOwnValidatorNamesTheCaller(t *testing.T) {
 		}
 		wantDenied(t, p, "freeze", "joe may not")
 		routed := c.connect(c.routed("bank"), core.ProxyOptions{Handshake: map[string]any{"secret": ann, "password": "open sesame"}})
-		wantDenied(t, routed, "freeze", "joe may not")
+		check(t, routed.Call(t.Context(), "freeze", nil)) // The node has named ann.
 		wantDenied(t, c.connect(uri, core.ProxyOptions{Handshake: "open sesame"}), "who", "requires a secret")
 	}
 }

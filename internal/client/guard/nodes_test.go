@@ -1,6 +1,7 @@
 package guard_test
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"strings"
@@ -105,12 +106,13 @@ func TestLeaderCallsOnlyMembersThatTheAuthorMayCall(t *testing.T) {
 	}
 	listed, group := map[string]any{"members": []string{uri.String()}}, map[string]any{"group": "counters"}
 	for _, definition := range []map[string]any{listed, group} {
-		if err := define(joe, "mine", definition); err == nil || !strings.Contains(err.Error(), "you need call:counters.*") {
+		if err := define(joe, "mine", definition); err == nil || !strings.Contains(err.Error(), "may not call:counters") {
 			t.Errorf("%v: got %v", definition, err)
 		}
 	}
 	check(t, define(ann, "counter", listed))
 	check(t, define(ann, "counter", group))
+	check(t, define(joe, "counter", group)) // This keeps the grant.
 	check(t, c.connect(c.routed("counter"), core.ProxyOptions{Handshake: ann}).Call(t.Context(), "add", nil))
 	if object.n.Load() != 1 {
 		t.Errorf("the counter is %d", object.n.Load())
@@ -132,4 +134,23 @@ func TestClosingLosesNoOnewayCall(t *testing.T) {
 	})
 	check(t, routed.Call(t.Context(), "wipe", nil))
 	await(t, func() error { return map[bool]error{true: errors.New("the call is lost")}[object.changes.Load() != 1] })
+}
+
+func TestUnguardedListenerKeepsItsSession(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, true, `rules: [{who: [ann, bank], may: all}, {who: eve, may: "subscribe:eves"}]`)
+	l, sessions := new(listener), new(atomic.Int32)
+	uri := c.serve("live", &expose.Factory{Like: l, Mode: expose.InstanceSession, New: func(context.Context) (any, error) {
+		sessions.Add(1)
+		return l, nil
+	}}, naming.ServeOptions{NoACL: true})
+	asAnn := c.connect(c.routed("Pyro.EventService"), core.ProxyOptions{Handshake: ann})
+	check(t, asAnn.Call(t.Context(), "subscribe", nil, "prices", uri))
+	check(t, c.connect(c.routed("Pyro.EventService"), core.ProxyOptions{Handshake: eve}).Call(t.Context(), "subscribe", nil, "eves", uri))
+	for _, topic := range []string{"prices", "eves", "prices"} {
+		awaitDelivery(t, asAnn, l, topic, topic)
+	}
+	if sessions.Load() != 1 {
+		t.Errorf("the listener has had %d sessions", sessions.Load())
+	}
 }

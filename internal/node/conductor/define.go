@@ -12,7 +12,6 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/deadline"
-	"github.com/pyro-cluster/pyro-cluster/internal/client/servertoken"
 )
 
 func (s *Service) callReplicate(ctx context.Context, args []any) (any, error) {
@@ -38,7 +37,7 @@ func (s *Service) callReplicate(ctx context.Context, args []any) (any, error) {
 		return nil, err
 	}
 	d.Callable = d.callableIDs(mayCall)
-	absent, err := s.try(ctx, name, &d, mayCall)
+	absent, err := s.try(ctx, name, &d)
 	if err != nil {
 		return nil, python.ValueError.New("%v", err)
 	}
@@ -93,7 +92,7 @@ func (s *Service) forget(ctx context.Context, name string, d *Definition) {
 
 // try connects to the members, and checks that they have the methods and are distinct servers.  It
 // returns the unreachable ones, and fails if all listed members are unreachable.
-func (s *Service) try(ctx context.Context, name string, d *Definition, mayCall func(method string) bool) (absent []string, err error) {
+func (s *Service) try(ctx context.Context, name string, d *Definition) (absent []string, err error) {
 	members, last := d.endpointsIn(s.cluster.LocalView(), name), error(nil)
 	seen := make(map[string]python.URI) // keyed by object ID and remote address
 	for _, m := range members {
@@ -106,9 +105,6 @@ func (s *Service) try(ctx context.Context, name string, d *Definition, mayCall f
 		}
 		methods, address := conn.Metadata().Methods, conn.RemoteAddr()
 		conn.Close()
-		if m.token == "" && conn.Answer() == any(servertoken.Greeting) && !mayCall(m.uri.Object+".*") {
-			return nil, fmt.Errorf("member %s enforces the ACL, so you need call:%s.* without exceptions to replicate it", m.uri, m.uri.Object)
-		}
 		if _, isTCP := address.(*net.TCPAddr); isTCP {
 			key := m.uri.Object + "@" + address.String()
 			if other, ok := seen[key]; ok {

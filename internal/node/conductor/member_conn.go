@@ -90,7 +90,7 @@ func (f *fence) dialOffering(ctx context.Context, m endpoint, term uint64, offer
 	if handshake := m.kind().handshake(term, offers); handshake != nil {
 		opts.Handshake = handshake
 	}
-	if m.getsToken {
+	if m.getsToken || (m.token == "" && f.service.opts.IsUnrestricted != nil && f.service.opts.IsUnrestricted(uri.Object)) {
 		opts.ServerToken = f.service.opts.OwnToken
 	}
 	dials := tcpdial.NewRecorder(opts.Dial)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
@@ -236,6 +237,9 @@ func (v *supervisor) define(ctx context.Context, d Definition) error {
 	old, want := v.settings, d.Mode
 	t, _ := v.cluster.LocalView().Topic(topicOf(v.object))
 	hasState := t.First <= t.Last
+	if d.Get == old.Get && d.Set == old.Set { // An author with fewer permissions must not stop an object that works.
+		d.Callable = slices.Compact(slices.Sorted(slices.Values(slices.Concat(old.Callable, d.Callable))))
+	}
 	next := settings{Definition: d, StateLost: old.wasRestoredWithoutState(&t)}
 	if d.isOnlyMode() {
 		next = old

@@ -43,6 +43,9 @@ type Options struct {
 	Caller func(ctx context.Context) string
 	// OwnToken, if not nil, returns the server token by which the node identifies itself to a member that has a guard.
 	OwnToken func(member python.URI) string
+	// IsUnrestricted, if not nil, reports whether the ACL lets everybody call all methods of an object.  The
+	// leader then identifies itself without a grant in [Definition].Callable.
+	IsUnrestricted func(object string) bool
 	// Logger receives events of the members; nil discards them.
 	Logger *slog.Logger
 	// PrimaryTimeout is how long a primary may answer neither its call nor a health check before it is

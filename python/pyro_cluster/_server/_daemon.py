@@ -395,10 +395,10 @@ class Daemon:
         connection.idle_since = None
         self._activity.begin()
         try:
-            guard = self._dispatcher.guard
-            must_reconnect = guard and guard.needs_verdict(connection.identity) and not guard.verify_late(connection)
+            # The caller's rights limit the body's size, and the cluster may be closed while a slow body arrives.
+            was_identified = self._is_identified(connection)
             objection = self._read_request(connection, request)
-            if must_reconnect:
+            if not (was_identified and self._is_identified(connection)):
                 reason = errors.ConnectionClosedError("the cluster now restricts calls: connect again")
                 self._refuse(connection, request, reason)
                 return False
@@ -416,6 +416,11 @@ class Daemon:
         finally:
             connection.idle_since = self._activity.end()
         return True
+
+    def _is_identified(self, connection: Connection) -> bool:
+        """Report whether the guard knows enough about the client. Otherwise that must connect again."""
+        guard = self._dispatcher.guard
+        return guard is None or not guard.needs_verdict(connection.identity) or guard.verify_late(connection)
 
     def _read_request(self, connection: Connection, request: Message) -> Exception | None:
         """Read the body of a request. If it exceeds the limits of its sender, return the error to refuse it with."""

@@ -164,7 +164,8 @@ class Guard:
 
     def check(self, caller: Identity, member: str) -> None:
         policy = self._policy
-        if caller.unchecked == "secret":  # If the nodes require one now, they began to do so after this call had arrived.
+        if caller.unchecked == "secret":
+            # If the nodes require a secret now, they began to do so after this call had arrived.
             caller = caller._replace(token=True)
         if not policy.is_open and (reason := policy.denials(caller)[member]):
             who = caller.name or "a caller without a name"

@@ -212,7 +212,7 @@ def test_running_calls_outlast_the_closing_of_the_cluster(tmp_path):
         config.write_text(f"secret-file: {secrets}")
         nodes.kill(0)
         nodes.start(0)
-        while set(await asyncio.gather(*(proxy.port() for _ in range(5)))) == set(service.held):
+        while set(await asyncio.gather(*(proxy.caller() for _ in range(5)))) != {"joe"}:
             await asyncio.sleep(0.05)
         service.release()
         assert await asyncio.gather(*calls) == list(range(5))

@@ -52,6 +52,9 @@ class Service:
     def port(self, padding=None):
         return port()
 
+    def caller(self):
+        return pc.current_call().caller
+
     def note(self, value):
         self.notes.append(value)
         return port()

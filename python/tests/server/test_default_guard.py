@@ -6,8 +6,10 @@ import subprocess
 
 import Pyro5.api
 import Pyro5.errors
+import Pyro5.serializers
 import pyro_cluster as pc
 import pytest
+from Pyro5 import protocol
 from pyro_cluster._settings._token import server_token
 from pyro_cluster.testing import LocalCluster
 from waiting import wait_until
@@ -132,6 +134,28 @@ def test_introducing_secrets_loses_no_stream_and_no_oneway_call(tmp_path, connec
         other.note("once")
         assert (list(items), other.who()) == ([1, 2], "joe")
         wait_until(lambda: listener.messages == ["once"])
+
+
+def test_a_request_that_is_completed_after_the_closing_is_checked(tmp_path):
+    config, secrets = tmp_path / "node.yaml", tmp_path / "secrets"
+    config.write_text("log-level: info")
+    secrets.write_text(LISTENER)
+    with (
+        LocalCluster(1, ["--config", str(config)]) as nodes,
+        serving(nodes, "shop", Listener(), LISTENER) as server,
+        stock(server.uri, token=server_token(JOE, server.uri)) as stranger,
+    ):
+        serpent, connection = Pyro5.serializers.serializers["serpent"], stranger._pyroConnection
+        call = serpent.dumpsCall("shop", "who", (), {})
+        request = protocol.SendingMessage(protocol.MSG_INVOKE, 0, 1, serpent.serializer_id, call).data
+        connection.send(request[:-1])
+        config.write_text(f"secret-file: {secrets}")
+        nodes.kill(0)
+        nodes.start(0)
+        wait_until(lambda: is_denied(server.uri))
+
+        connection.send(request[-1:])
+        assert protocol.recv_stub(connection).flags & protocol.FLAGS_EXCEPTION
 
 
 def test_nodes_call_only_the_listeners_of_permitted_subscribers(tmp_path, caplog):

@@ -2,19 +2,29 @@
 //
 // Stored data: such a call may have been acknowledged by an earlier release, and must have the same effect
 // again.  So a check that a later release has added must not make it fail.  A conversion has no context
-// through which it could learn that, and other goroutines must keep their checks, so it looks at its stack.
+// through which it could learn that.
 package loggedcall
 
 import (
 	"reflect"
 	"runtime"
 	"slices"
+	"sync/atomic"
 )
 
 // Run runs the method of a logged call.
 //
 //go:noinline
-func Run(method func()) { method() }
+func Run(method func()) {
+	running.Add(1)
+	defer running.Add(-1)
+	method()
+}
+
+var running atomic.Int32
+
+// MayBeRunning reports whether any goroutine is within [Run].  It covers the goroutines that a method starts.
+func MayBeRunning() bool { return running.Load() > 0 }
 
 var entry = reflect.ValueOf(Run).Pointer()
 
