@@ -31,7 +31,7 @@ func TestChartOfServers(t *testing.T) {
 	if out, err := helm(t, "lint", "--strict", serverChart, "--set=image=bank:1"); err != nil {
 		t.Errorf("lint: %v\n%s", err, out)
 	}
-	m := installServers(t, "--set=httpPort=8001,tls.secret=own,tls.clientCert=optional,auth.secret=word,podMonitor.enabled=true,networkPolicy.enabled=true,server.enforceACL=true")
+	m := installServers(t, "--set=httpPort=8001,tls.secret=own,tls.clientCert=optional,auth.secret=word,podMonitor.enabled=true,networkPolicy.enabled=true")
 	d, p := m.deployments[0], &problems{}
 	w := workload{"Deployment", d.Name, d.Spec.Selector, &d.Spec.Template}
 	checkPods(p, w)
@@ -53,9 +53,9 @@ func TestChartOfServers(t *testing.T) {
 	}
 }
 
-func TestChartLeavesTheGuardOfServersAtItsDefault(t *testing.T) {
+func TestChartTurnsTheGuardOfServersOn(t *testing.T) {
 	t.Parallel()
-	for values, want := range map[string]string{"tls.secret=own,tls.clientCert=optional": "", "server=null": "", "server.enforceACL=false": "false"} {
+	for values, want := range map[string]string{"tls.secret=own,tls.clientCert=optional": "true", "server=null": "", "server.enforceACL=false": "false"} {
 		got, isSet := settings(&installServers(t, "--set="+values).serverPod().Containers[0])[serveenv.ACL]
 		if got != want || isSet != (want != "") {
 			t.Errorf("%s: got %s=%q, want %q", values, serveenv.ACL, got, want)

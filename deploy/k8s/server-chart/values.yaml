@@ -42,10 +42,10 @@ auth:
   key: secret
 
 # For the mode "server".
-server: {}
-  # A server admits only the callers that the nodes would admit, and applies the ACL. With false it serves everybody.
-  # true is like acl=True in pc.serve.
-  # enforceACL: false
+server:
+  # The server admits only the callers that the nodes would admit, and applies the ACL. With false it serves everybody.
+  # An image of 0.10 does that only if it is told to, so the chart always says so.
+  enforceACL: true
 
 # For the mode "worker".
 worker:
