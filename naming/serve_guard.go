@@ -60,7 +60,8 @@ func (c *Client) startGuard(ctx context.Context, g *guard.Guard, d *core.Daemon)
 	if c.isOfStockServer(ctx) {
 		return func() {}, nil // It has no ACL.
 	}
-	rules := &ruleSource{client: c, options: c.opts.proxyOptions(adminContracts)}
+	rules := &ruleSource{client: c, options: c.opts.periodicOptions()}
+	rules.options.Contracts = adminContracts
 	rules.options.Logger = nil // The guard logs an outage.
 	stopFollowing, err := g.Start(ctx, d.URI, guard.Nodes{
 		CallRules: rules.callRules,

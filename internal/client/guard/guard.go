@@ -23,6 +23,8 @@ import (
 // PollInterval is how often a server asks whether the rules have changed.
 const PollInterval = time.Second
 
+const maxPollInterval = 4 * time.Second
+
 // Options configure a [Guard].
 type Options struct {
 	// Members has the methods and attributes of each object, by its id, which is its name in the rules.
@@ -100,8 +102,11 @@ func (g *Guard) Problem() error {
 }
 
 func (g *Guard) follow(ctx context.Context) {
-	for deadline.Sleep(ctx, PollInterval) {
+	for pause := PollInterval; deadline.Sleep(ctx, pause); {
+		began := time.Now()
 		err := g.refresh(ctx)
+		// Nodes that answer slowly may be overloaded, and a fleet's polls must not add to that.
+		pause = min(max(PollInterval, 4*time.Since(began)), maxPollInterval)
 		if wasOut := g.verifier.Outage.Swap(err != nil); err != nil && !wasOut && ctx.Err() == nil {
 			level := slog.LevelWarn
 			if g.policy.Load().isOpen {
