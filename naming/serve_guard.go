@@ -85,20 +85,24 @@ func (c *Client) startGuard(ctx context.Context, g *guard.Guard, d *core.Daemon)
 	}, nil
 }
 
-// isOfStockServer reports whether the first address that answers has no Pyro.Cluster.  The client's own
-// proxies would retry such a refusal until their timeout.
-func (c *Client) isOfStockServer(ctx context.Context) bool {
+// isOfStockServer reports whether some address has no Pyro.Cluster, and none that answers has one.  The
+// client's own proxies would retry such a refusal until their timeout.
+func (c *Client) isOfStockServer(ctx context.Context) (isStock bool) {
 	for _, uri := range c.nodes.URIs(AdminID) {
 		asking, cancel := context.WithTimeout(ctx, time.Second)
 		p := core.NewProxy(uri, c.opts.Proxy)
 		err := p.Ping(asking)
 		p.Close()
 		cancel()
-		if code, isRefused := errcode.OfRefusal(err); err == nil || isRefused {
-			return code == errcode.UnknownObject
+		code, isRefused := errcode.OfRefusal(err)
+		switch {
+		case code == errcode.UnknownObject:
+			isStock = true
+		case err == nil, isRefused:
+			return false
 		}
 	}
-	return false
+	return isStock
 }
 
 // retryRulesAfter is how long a server's polls of the rules may fail before it tries all nodes.
@@ -119,13 +123,19 @@ func (s *ruleSource) callRules(ctx context.Context, object string, members []str
 	err = c.nodes.Ask(ctx, "call_rules", &answer, object, members)
 	if err == nil {
 		s.release()
-	} else if isPoll := object == ""; !isPoll || time.Now().After(s.retryAt) {
-		if s.anyNode == nil {
-			s.anyNode = failover.New(AdminID, c.nodes, s.options)
-		}
-		if err = c.call(ctx, s.anyNode, "call_rules", &answer, object, members); err != nil {
-			s.release()
-		}
+		return answer, nil
+	}
+	isPoll := object == ""
+	if isPoll && time.Now().Before(s.retryAt) {
+		return answer, err
+	}
+
+	if s.anyNode == nil {
+		s.anyNode = failover.New(AdminID, c.nodes, s.options)
+	}
+	err = c.call(ctx, s.anyNode, "call_rules", &answer, object, members)
+	if err != nil {
+		s.release()
 	}
 	return answer, err
 }

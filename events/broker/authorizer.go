@@ -142,8 +142,8 @@ func (r *authorizer) mayReceive(ctx context.Context, topic string, by ...string)
 // server that enforces the ACL then applies no rule.  So whoever has asked for the topic must be allowed to serve
 // that object or to call that method, or it could have a node call any server.
 //
-// A subscription does not say who has asked for which topic, so each subscriber counts that may receive it.  Such a
-// one can withhold the event in this way, but it could unsubscribe the callback too.
+// A subscription does not say who has asked for which topic, so every subscriber that may receive the topic counts.
+// A subscriber without the permission can therefore stop the delivery, but it could also unsubscribe the callback.
 func (r *authorizer) mayCallBack(ctx context.Context, callback python.URI, method, topic string, by ...string) bool {
 	may := func(who, action, name string) bool {
 		allowed, err := r.Allowed(r.As(ctx, who), action)

@@ -59,23 +59,31 @@ func (g *Guard) ValidateHandshake(ctx context.Context, hello any) (answer any, e
 		}
 		own.client = &c
 	}
-	info, c := core.CallInfoFrom(ctx), *own.client
-	name, hasOwnName := cmp.Or(info.Principal, c.Name), info.Principal != ""
-	if name == "" && !c.Forwarded && !c.hasUncheckedVoucher { // Otherwise the certificate is that of a node.
-		name = auth.NameOf(info.PeerCertificate())
+	servedcall.SetGate(ctx, g.newGate(ctx, *own.client))
+
+	_, isAsked := core.CallInfoFrom(ctx).Annotations[servertoken.GreetingRequest]
+	hasOwnAnswer := answer != any(defaultAnswer)
+	if isAsked || (g.identifies(now) && !hasOwnAnswer) {
+		return servertoken.Greeting, nil
 	}
-	core.SetPrincipal(ctx, name)
-	t := &gate{guard: g, principal: name, hasOwnName: hasOwnName}
+	return answer, nil
+}
+
+// newGate returns the gate for the client of the handshake of ctx, and sets that client's principal.
+func (g *Guard) newGate(ctx context.Context, c Client) *gate {
+	info := core.CallInfoFrom(ctx)
+	t := &gate{guard: g, principal: cmp.Or(info.Principal, c.Name), hasOwnName: info.Principal != ""}
+	isThroughNode := c.Forwarded || c.hasUncheckedVoucher
+	if t.principal == "" && !isThroughNode {
+		t.principal = auth.NameOf(info.PeerCertificate())
+	}
+	core.SetPrincipal(ctx, t.principal)
+
 	peer, dialed := info.Peer, servedcall.DialedAddr(ctx)
 	t.isPeerLocal = sync.OnceValue(func() bool { return peeraddr.IsLocal(peer, dialed) })
 	_, t.token = servertoken.Presented(ctx)
 	t.caller.Store(t.newCaller(c))
-	servedcall.SetGate(ctx, t)
-	_, isAsked := info.Annotations[servertoken.GreetingRequest]
-	if isAsked || (g.identifies(now) && answer == any(defaultAnswer)) {
-		return servertoken.Greeting, nil
-	}
-	return answer, nil
+	return t
 }
 
 func (g *Guard) identifies(p *policy) bool {
@@ -148,13 +156,20 @@ func (t *gate) Check(ctx context.Context, object, member string) error {
 		return nil
 	}
 	if c.needsVerdict(now) {
-		if c = t.verifyLate(ctx, c); c == nil || (c.needsVerdict(now) && c.denial(now, object, member) != "") {
+		c = t.verifyLate(ctx, c)
+		if c == nil {
+			return Dismiss(ctx)
+		}
+		// A denial may be due to the name that is still unknown, so the client should try again.
+		if c.needsVerdict(now) && c.denial(now, object, member) != "" {
 			return Dismiss(ctx)
 		}
 		// Only a new connection can show the methods the caller's name.  A one-way call would not be sent again.
-		if !t.hasOwnName && c.name != t.principal {
-			if err := Dismiss(ctx); !servedcall.IsOneway(ctx) {
-				return err
+		hasNewName := !t.hasOwnName && c.name != t.principal
+		if hasNewName {
+			refusal := Dismiss(ctx)
+			if !servedcall.IsOneway(ctx) {
+				return refusal
 			}
 		}
 	}
@@ -200,9 +215,12 @@ func (c *caller) denial(now *policy, object, member string) string {
 	if reason := c.Missing(now.required); reason != "" {
 		return reason
 	}
-	of := now.objects[object]
-	if c.IsNodeFor(object) || of == nil {
+	if c.IsNodeFor(object) {
 		return ""
+	}
+	of := now.objects[object]
+	if of == nil {
+		return "the server has no rules for this object"
 	}
 	r := c.rights.Load()
 	if r == nil || r.of != of {

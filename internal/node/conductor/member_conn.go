@@ -90,7 +90,7 @@ func (f *fence) dialOffering(ctx context.Context, m endpoint, term uint64, offer
 	if handshake := m.kind().handshake(term, offers); handshake != nil {
 		opts.Handshake = handshake
 	}
-	if m.getsToken || (m.token == "" && f.service.opts.IsUnrestricted != nil && f.service.opts.IsUnrestricted(uri.Object)) {
+	if f.service.identifiesTo(m) {
 		opts.ServerToken = f.service.opts.OwnToken
 	}
 	dials := tcpdial.NewRecorder(opts.Dial)
@@ -112,6 +112,15 @@ func (f *fence) dialOffering(ctx context.Context, m endpoint, term uint64, offer
 	// Close the connection when ctx ends, to unblock a write to a hung member.
 	l.release = context.AfterFunc(ctx, func() { l.disconnect(context.Cause(ctx)) })
 	return l, nil
+}
+
+// identifiesTo reports whether the leader presents its own server token to a member.
+func (s *Service) identifiesTo(m endpoint) bool {
+	if m.getsToken {
+		return true
+	}
+	isReplicaOfPackage := m.token != "" // It knows the leader by that token.
+	return !isReplicaOfPackage && s.opts.IsUnrestricted != nil && s.opts.IsUnrestricted(m.uri.Object)
 }
 
 // connectAgain opens a second connection to the same address, and closes it.  It does not resolve the
