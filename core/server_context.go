@@ -34,6 +34,7 @@ type servedCall struct {
 	info        CallInfo
 	observation *observation // nil if nobody observes
 	conn        *serverConn
+	gatedMember string             // the method or attribute that the connection's gate has allowed, or ""
 	number      uint64             // id in the reply cache, or 0
 	handshake   bool               // the context is that of ValidateHandshake
 	async       bool               // the call runs while the connection reads on

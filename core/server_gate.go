@@ -1,6 +1,8 @@
 package core
 
 import (
+	"errors"
+
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
@@ -24,6 +26,7 @@ func (c *serverConn) checkGate(call *servedCall, o *object, r python.Request, fl
 		if err := c.gate.Check(call, r.Object, member); err != nil {
 			return err
 		}
+		call.gatedMember = member
 	}
 	return nil
 }
@@ -42,4 +45,16 @@ func membersOf(r python.Request, flags uint16) []string {
 		return []string{name}
 	}
 	return []string{r.Method}
+}
+
+// denialOfStream returns an error if the gate no longer lets the caller use the method whose stream it reads.
+func (c *servedCall) denialOfStream() error {
+	if c.conn.gate == nil || c.gatedMember == "" {
+		return nil
+	}
+	err := c.conn.gate.Check(c, c.info.Object, c.gatedMember)
+	if !errors.Is(err, python.PermissionError) {
+		return nil // A connection that the gate dismisses still finishes its streams.
+	}
+	return err
 }

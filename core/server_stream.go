@@ -33,7 +33,11 @@ func (d *Daemon) nextItem(call *servedCall, id string) (any, error) {
 	if call.holdsReading() {
 		defer call.conn.watchDisconnect(func() { d.streams.leave(&call.conn.streams) })()
 	}
-	item, err := stream.nextItem()
+	var item any
+	err := stream.call.(*servedCall).denialOfStream()
+	if err == nil {
+		item, err = stream.nextItem()
+	}
 	d.streams.unclaim(&call.conn.streams, stream)
 	if err != nil {
 		d.streams.end(stream)

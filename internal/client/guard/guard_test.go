@@ -236,3 +236,19 @@ func TestServerMustAskForCertificates(t *testing.T) {
 	check(t, c.connect(c.routed("named"), c.proxy).Call(t.Context(), "who", nil))
 	wantCaller(t, c.connect(c.serve("shop", new(bank), naming.ServeOptions{Daemon: core.DaemonOptions{TLS: mutual.Server()}}), c.proxy), "bank")
 }
+
+func TestRevocationEndsAStream(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, true, `rules: [{who: [ann, bank, joe], may: all}]`)
+	p := c.connect(c.serve("bank", new(bank), naming.ServeOptions{}), core.ProxyOptions{ServerToken: c.client(joe).ServerToken})
+	var items *core.Stream
+	check(t, p.Call(t.Context(), "items", &items))
+	var item int
+	check(t, items.Next(t.Context(), &item))
+
+	c.setRules(rules)
+	awaitDenial(t, p, "freeze")
+	if err := items.Next(t.Context(), &item); !errors.Is(err, python.PermissionError) {
+		t.Errorf("got the item %d, %v", item, err)
+	}
+}

@@ -3,8 +3,10 @@ package guard_test
 import (
 	"context"
 	"errors"
+	"iter"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -35,6 +37,7 @@ type bank struct {
 
 func (*bank) Who(ctx context.Context) string { return core.CallInfoFrom(ctx).Principal }
 func (*bank) Value(ctx context.Context) any  { return core.ConnValue(ctx) }
+func (*bank) Items() iter.Seq[int]           { return slices.Values([]int{1, 2, 3}) }
 func (b *bank) Freeze()                      { b.changes.Add(1) }
 func (b *bank) Wipe()                        { b.changes.Add(1) }
 
