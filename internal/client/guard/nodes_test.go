@@ -117,6 +117,12 @@ func TestLeaderCallsOnlyMembersThatTheAuthorMayCall(t *testing.T) {
 	if object.n.Load() != 1 {
 		t.Errorf("the counter is %d", object.n.Load())
 	}
+
+	// The grant ends when the object moves to other members.
+	check(t, define(ann, "counter", map[string]any{"members": []string{c.serve("toy", new(counter), naming.ServeOptions{}).String()}}))
+	if define(joe, "counter", listed) == nil {
+		t.Error("the former member has joined again")
+	}
 }
 
 func TestClosingLosesNoOnewayCall(t *testing.T) {

@@ -237,7 +237,8 @@ func (v *supervisor) define(ctx context.Context, d Definition) error {
 	old, want := v.settings, d.Mode
 	t, _ := v.cluster.LocalView().Topic(topicOf(v.object))
 	hasState := t.First <= t.Last
-	if d.Get == old.Get && d.Set == old.Set { // An author with fewer permissions must not stop an object that works.
+	isRepeated := d.Get == old.Get && d.Set == old.Set && d.Group == old.Group && slices.Equal(d.Members, old.Members)
+	if isRepeated { // An author with fewer permissions must not stop an object that works.
 		d.Callable = slices.Compact(slices.Sorted(slices.Values(slices.Concat(old.Callable, d.Callable))))
 	}
 	next := settings{Definition: d, StateLost: old.wasRestoredWithoutState(&t)}
