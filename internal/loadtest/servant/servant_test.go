@@ -299,7 +299,8 @@ signal.signal(signal.SIGXFSZ, signal.SIG_IGN)
 resource.setrlimit(resource.RLIMIT_FSIZE, (40, 40))
 sys.argv = sys.argv[1:]
 runpy.run_path(sys.argv[0], run_name="__main__")`
-	cmd.Args = slices.Insert(cmd.Args, 1, "-c", limit)
+	// Without -B, Python would cache the modules that it compiles in files that the limit cuts short, and no other program could import them.
+	cmd.Args = slices.Insert(cmd.Args, 1, "-B", "-c", limit)
 	_, uri := process(t, cmd)
 	p := proxy(t, uri, "")
 	for i, want := range []bool{false, true, true} { // room for the header, one record, and half of another
