@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"math/rand/v2"
 	"os"
 	"slices"
@@ -29,11 +30,15 @@ const (
 	leaderKeepaliveTimeout = time.Second // a new leader is elected within this time
 )
 
+// FromNew is the value of [DurableOptions].From that makes a new subscription skip the events that
+// its topic already has.
+const FromNew uint64 = math.MaxUint64
+
 // DurableOptions configure [Client.SubscribeDurable]. The zero value is useful.
 type DurableOptions struct {
-	// From is the offset at which a new subscription starts: 1 for all retained events, zero for
-	// the next one that is published. An existing subscription ignores it. An offset beyond that of
-	// the next event fails with [ErrOffsetOutOfRange].
+	// From is the offset at which a new subscription starts. Zero means the oldest retained event,
+	// and [FromNew] the next one that is published. An existing subscription ignores it. An offset
+	// beyond that of the next event fails with [ErrOffsetOutOfRange].
 	From uint64
 	// AckWait is the acknowledgement timeout: an event that is not acknowledged this long after
 	// Next returned it, or after the last Extend, is redelivered. It is clamped to between 1 s and
@@ -54,6 +59,14 @@ type DurableOptions struct {
 	// Backoff is the delay of [DurableSubscription.Fail] after the first attempt, of at most 24 h. It
 	// then doubles, up to 5 minutes or Backoff, whichever is more. Zero means 1 s.
 	Backoff time.Duration
+}
+
+// start returns From as the nodes take it. For them, zero means the next event.
+func (o *DurableOptions) start() uint64 {
+	if o.From == FromNew {
+		return 0
+	}
+	return max(o.From, 1)
 }
 
 // DurableSubscription is one subscriber of a named subscription that the cluster stores.
@@ -117,7 +130,7 @@ func (c *Client) SubscribeDurable(ctx context.Context, topic, name string, o Dur
 	ctx, cancel := c.withLifetime(ctx, openTimeout)
 	defer cancel()
 	var conn *leaderConn
-	err := c.checkOffset(ctx, topic, o.From, name)
+	err := c.checkOffset(ctx, topic, o.start(), name)
 	if err == nil {
 		conn, err = s.open(ctx, python.URI{}, "")
 	}
@@ -157,7 +170,7 @@ var errNoToken = errors.New(`events: the cluster's log format is too old for job
 // node that failed, which is not tried first, and key is the subscriber's key there.
 func (s *DurableSubscription) open(ctx context.Context, left python.URI, key string) (*leaderConn, error) {
 	again := key != ""
-	options := map[string]any{"from": s.opts.From, "ack_wait": (s.opts.AckWait + s.extendPeriod()).Seconds(), "tries": s.opts.Tries, "dead": s.opts.Dead, "again": again, "left": key, "receipts": true, "attempts": true, "letters": true}
+	options := map[string]any{"from": s.opts.start(), "ack_wait": (s.opts.AckWait + s.extendPeriod()).Seconds(), "tries": s.opts.Tries, "dead": s.opts.Dead, "again": again, "left": key, "receipts": true, "attempts": true, "letters": true}
 	var probing sync.WaitGroup
 	defer probing.Wait()
 	ctx, cancel := context.WithCancel(ctx)

@@ -3,6 +3,7 @@ package events
 import (
 	"cmp"
 	"context"
+	"errors"
 	"iter"
 	"maps"
 	"slices"
@@ -14,6 +15,9 @@ import (
 // Replay yields, in order, the events that a durable topic has at the time of the call, starting at
 // the offset from. The cluster keeps no state about the reader. An error ends the sequence. It
 // wraps [ErrOffsetOutOfRange] if from is beyond the offset of the next event.
+//
+// Offset 1 means the oldest retained event. Apart from that, Replay skips nothing: the error is a
+// [*DroppedError] if the event at from has been dropped, or if retention overtakes the reader.
 func (c *Client) Replay(ctx context.Context, topic string, from uint64) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		status, err := c.TopicStatus(ctx, topic)
@@ -22,9 +26,9 @@ func (c *Client) Replay(ctx context.Context, topic string, from uint64) iter.Seq
 		}
 		for err == nil && from <= status.Last {
 			var events []Event
-			events, err = c.readOnce(ctx, topic, from, protocol.MaxReplyBytes, 0)
+			events, err = c.readWithoutGap(ctx, topic, from)
 			if err == nil && len(events) == 0 {
-				return // purged meanwhile
+				return // the topic is empty
 			}
 			for _, e := range events {
 				if e.Number > status.Last || !yield(e, nil) {
@@ -39,9 +43,35 @@ func (c *Client) Replay(ctx context.Context, topic string, from uint64) iter.Seq
 	}
 }
 
+// readWithoutGap returns the next events from an offset that the topic has reached. It fails if that
+// offset is above 1 and has been dropped.
+func (c *Client) readWithoutGap(ctx context.Context, topic string, from uint64) ([]Event, error) {
+	events, err := c.readOnce(ctx, topic, from, protocol.MaxReplyBytes, 0)
+	switch {
+	case err != nil || from <= 1:
+		return events, err
+	case len(events) == 0:
+		status, err := c.TopicStatus(ctx, topic)
+		return nil, cmp.Or[error](err, &DroppedError{Topic: topic, Offset: from, First: status.First})
+	case events[0].Number > from:
+		return nil, &DroppedError{Topic: topic, Offset: from, First: events[0].Number}
+	}
+	return events, nil
+}
+
 // Latest returns the last event of each key in a durable topic, ordered by offset: what log
-// compaction would leave. It reads the whole topic, and holds the result in memory.
+// compaction would leave. It reads the whole topic, and holds the result in memory. If retention
+// overtakes it, it begins again.
 func (c *Client) Latest(ctx context.Context, topic string) ([]Event, error) {
+	for {
+		events, err := c.readLatest(ctx, topic)
+		if _, isOvertaken := errors.AsType[*DroppedError](err); !isOvertaken {
+			return events, err
+		}
+	}
+}
+
+func (c *Client) readLatest(ctx context.Context, topic string) ([]Event, error) {
 	latest := map[string]Event{}
 	for e, err := range c.Replay(ctx, topic, 1) {
 		if err != nil {

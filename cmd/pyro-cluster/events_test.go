@@ -173,7 +173,7 @@ func TestDurableEvents(t *testing.T) {
 		args []string
 		want []string
 	}{
-		{"first subscriber", []string{"sub", "orders", "--durable", "billing", "--from", "first", "--count", "2"}, []string{`1o1k{"book":17}`, `2"two"`}},
+		{"first subscriber", []string{"sub", "orders", "--durable", "billing", "--count", "2"}, []string{`1o1k{"book":17}`, `2"two"`}},
 		{"next subscriber", []string{"sub", "orders", "--durable", "billing", "--count", "1"}, []string{`3"three"`}},
 		{"from the last", []string{"sub", "orders", "--durable", "audit", "--from", "last", "--count", "1"}, []string{`3"three"`}},
 		{"replay", []string{"replay", "orders", "--from", "2"}, []string{`2"two"`, `3"three"`}},
@@ -191,6 +191,15 @@ func TestDurableEvents(t *testing.T) {
 		}
 	}
 	run("purge", "orders", "--before", "3")
+	if r := cli(t, "events", "--ns", nodes, "replay", "orders", "--from", "2"); r.code != env.ExitFailed || r.stdout != "" ||
+		!strings.Contains(r.stderr, "begins at offset 3") || !strings.Contains(r.stderr, "--from first") {
+		t.Errorf("replay from a dropped offset: exit %d, %q, %q; want a failure that names offset 3", r.code, r.stdout, r.stderr)
+	}
+	for _, from := range []string{"first", "1", "1h", "3"} {
+		if got := messages(run("replay", "orders", "--from", from, "-o", "json")); !slices.Equal(got, []string{`3"three"`}) {
+			t.Errorf("replay from %s after a purge: got %q, want the event that is left", from, got)
+		}
+	}
 	var info map[string]any
 	if err := json.Unmarshal([]byte(run("info", "orders", "-o", "json")), &info); err != nil {
 		t.Fatal(err)
@@ -204,7 +213,12 @@ func TestDurableEvents(t *testing.T) {
 		t.Errorf("info: got %v, want %v", info, want)
 	}
 	run("remove", "orders", "--durable", "audit")
+	late := start(t, "events", "--ns", nodes, "sub", "orders", "--durable", "late", "--from", "new", "--count", "1", "-o", "json")
+	eventually(t, "the new group", "true", func() string { return fmt.Sprint(strings.Contains(run("info", "orders", "-o", "json"), `"late"`)) })
 	run("pub", "orders", "four", "five", "six")
+	if got := messages(late.wait().stdout); !slices.Equal(got, []string{`4"four"`}) {
+		t.Errorf("--from new: got %q, want the first event after the start", got)
+	}
 	run("purge", "orders", "--before", "last")
 	if r := cli(t, "events", "--ns", nodes, "sub", "orders", "--durable", "billing", "--count", "1", "--queue", "5"); !strings.Contains(r.stderr, "2 lost") ||
 		!strings.Contains(r.stderr, "--queue has no effect") || !strings.Contains(r.stdout, "six") {

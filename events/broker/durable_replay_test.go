@@ -9,6 +9,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/events/broker"
+	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
@@ -59,4 +60,77 @@ func TestReplay(t *testing.T) {
 			}
 		}
 	})
+}
+
+// replayed returns the offsets that a replay yields, and its error. It calls each after every event.
+func replayed(t *testing.T, c *events.Client, from uint64, each func()) (offsets []uint64, err error) {
+	for e, err := range c.Replay(t.Context(), "t", from) {
+		if err != nil {
+			return offsets, err
+		}
+		offsets = append(offsets, e.Number)
+		each()
+	}
+	return offsets, nil
+}
+
+func TestReplayOfDroppedEvents(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		name                   string
+		from, first            uint64
+		yields                 int
+		wantMissing, wantFirst uint64 // zero if there is no error
+	}{
+		{name: "offset 1", from: 1, first: 4, yields: 2},
+		{name: "the oldest event", from: 4, first: 4, yields: 2},
+		{name: "a dropped event", from: 3, first: 4, wantMissing: 3, wantFirst: 4},
+		{name: "all are dropped", from: 5, first: 6, wantMissing: 5, wantFirst: 6},
+		{name: "the end of an empty topic", from: 6, first: 6},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Parallel()
+			inVirtualTime(t, func(t *testing.T, c *events.Client, s *broker.Standalone, _ *fakeNet) {
+				mustCreate(t, c, "t", events.TopicOptions{})
+				appendSome(t, c, 5)
+				purge(t, s, tt.first)
+				got, err := replayed(t, c, tt.from, func() {})
+				if len(got) != tt.yields {
+					t.Errorf("got the events %v, want %d", got, tt.yields)
+				}
+				wantDropped(t, err, tt.wantMissing, tt.wantFirst)
+			})
+		})
+	}
+}
+
+func TestReplayOvertakenByRetention(t *testing.T) {
+	t.Parallel()
+	inVirtualTime(t, func(t *testing.T, c *events.Client, s *broker.Standalone, _ *fakeNet) {
+		mustCreate(t, c, "t", events.TopicOptions{})
+		for range 6 {
+			mustAppend(t, c, "t", events.NewEvent{Message: make([]byte, protocol.MaxReplyBytes/2)})
+		}
+		got, err := replayed(t, c, 1, func() { purge(t, s, 6) })
+		wantDropped(t, err, uint64(len(got))+1, 6)
+	})
+}
+
+func purge(t *testing.T, s *broker.Standalone, before uint64) {
+	t.Helper()
+	if _, err := s.Apply(t.Context(), fsm.Command{Kind: fsm.KindPurge, Name: "t", Number: before}); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// wantDropped checks the error of a replay. If missing is zero, there must be none.
+func wantDropped(t *testing.T, err error, missing, first uint64) {
+	t.Helper()
+	if missing == 0 && err == nil {
+		return
+	}
+	want := events.DroppedError{Topic: "t", Offset: missing, First: first}
+	if got, ok := errors.AsType[*events.DroppedError](err); !ok || *got != want || !errors.Is(err, events.ErrOffsetOutOfRange) {
+		t.Errorf("got the error %v, want %+v", err, want)
+	}
 }

@@ -32,7 +32,7 @@ func (cs *cursors) methods() []expose.Method {
 		return expose.Param{Name: name, Optional: true, Default: value}
 	}
 	return []expose.Method{
-		{Name: "subscribe_durable", Params: append(params("topic", "name", "subscriber"), optional("start", "new"), optional("tries", int64(0)), optional("dead", ""), optional("timeout", nil)),
+		{Name: "subscribe_durable", Params: append(params("topic", "name", "subscriber"), optional("start", "first"), optional("tries", int64(0)), optional("dead", ""), optional("timeout", nil)),
 			Contract: expose.Idempotent, Func: cs.callSubscribe},
 		{Name: "open_subscription", Params: params("topic", "name", "options", "held"), Func: cs.callOpen},
 		{Name: "next_events", Params: append(params("subscriber", "most", "kept", "wait"), optional("received", []byte{})), Direct: cs.callNext},
@@ -69,7 +69,7 @@ func (cs *cursors) idFor(ctx context.Context, topic, name any) (id cursorID, err
 }
 
 // callSubscribe serves subscribe_durable(topic, name, subscriber, start, tries, dead, timeout). It
-// adds the subscriber as a callback. A new subscription begins at start: "new", "first", "last" or
+// adds the subscriber as a callback. A new subscription begins at start: "first", "new", "last" or
 // an offset.
 func (cs *cursors) callSubscribe(ctx context.Context, args []any) (any, error) {
 	id, err := cs.idFor(ctx, args[0], args[1])

@@ -78,3 +78,20 @@ func TestCallback(t *testing.T) {
 		}
 	})
 }
+
+func TestNewGroupOfCallbacksGetsWaitingJobs(t *testing.T) {
+	t.Parallel()
+	inVirtualTime(t, func(t *testing.T, c *events.Client, _ *broker.Standalone, net *fakeNet) {
+		mustCreate(t, c, "t", events.TopicOptions{})
+		mustAppend(t, c, "t", events.NewEvent{Message: "old"})
+		to := &callee{}
+		defer net.Serve("callee:1", to.servant()).Cut()
+		if err := callNode(t, net, "subscribe_durable", "t", "calls", calleeURI("callee")); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Minute)
+		if got, want := to.calls(), []string{"old at 0s"}; !slices.Equal(got, want) {
+			t.Errorf("got calls %q, want %q", got, want)
+		}
+	})
+}

@@ -92,8 +92,8 @@ func TestDurableSubscription(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, c *events.Client, _ *broker.Standalone, net *fakeNet) {
 		mustCreate(t, c, "t", events.TopicOptions{})
 		appendSome(t, c, 3)
-		s := mustSubscribeDurable(t, c, "all", events.DurableOptions{From: 1})
-		late := mustSubscribeDurable(t, c, "new", events.DurableOptions{})
+		s := mustSubscribeDurable(t, c, "all", events.DurableOptions{})
+		late := mustSubscribeDurable(t, c, "new", events.DurableOptions{From: events.FromNew})
 		numbers, list := take(t, s, 3)
 		if !slices.Equal(numbers, []uint64{1, 2, 3}) {
 			t.Errorf("got %v, want 1 2 3", numbers)

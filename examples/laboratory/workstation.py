@@ -68,7 +68,7 @@ daemon = Pyro5.api.Daemon()
 daemon.register(screen)
 threading.Thread(target=daemon.requestLoop, daemon=True).start()
 with Pyro5.api.Proxy("PYRONAME:Pyro.EventService") as service:
-    service.subscribe_durable("laboratory.records", me, screen)
+    service.subscribe_durable("laboratory.records", me, screen, start="new")
 with Pyro5.api.Proxy("PYRONAME:records") as records:
     for record in records.all():
         screen.show(record)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"slices"
 	"strings"
 	"time"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/parse"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/escape"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/introspect"
@@ -44,14 +46,16 @@ A PATTERN is a topic name that may contain wildcards: * matches any one token, a
 topics $cluster.name and $cluster.member report changes to names, groups and nodes.
 
 With --durable NAME, sub reads one durable topic.  It prints the events that no subscriber with that name has printed yet, and acknowledges each
-event after printing it.  Subscribers with the same name form a consumer group, and share the events.
+event after printing it.  Subscribers with the same name form a consumer group, and share the events.  A new group starts at the oldest stored
+event, unless you give --from.
 
 Lost events are reported on standard error.  --timeout applies only to connecting.`,
 		Example: `  pyro-cluster events sub news 'prices.>'
   pyro-cluster events sub --regex '(news|alerts)$' -o json
   pyro-cluster events sub '$cluster.name' '$cluster.member'
   pyro-cluster events sub jobs --count 1 --policy block --queue 10
-  pyro-cluster events sub orders --durable billing --from first`,
+  pyro-cluster events sub orders --durable billing
+  pyro-cluster events sub orders --durable audit --from new`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case len(args) == 0:
@@ -83,7 +87,7 @@ Lost events are reported on standard error.  --timeout applies only to connectin
 	flags.Var(env.Choice(&f.policy, "drop-oldest", "drop-new", "block", "disconnect"), "policy", "what to do when the queue is full")
 	flags.IntVar(&f.queue, "queue", events.DefaultQueue, "`number` of events that a node buffers for a slow subscriber")
 	flags.StringVar(&f.durable, "durable", "", "`name` of a durable subscription")
-	flags.StringVar(&f.from, "from", "", "`place` where a new durable subscription starts: first, last, an offset, a time, or an age such as 2h (default: the next event)")
+	flags.StringVar(&f.from, "from", "", "`place` where a new durable subscription starts: first, new, last, an offset, a time, or an age such as 2h (default: first)")
 	return cmd
 }
 
@@ -134,7 +138,9 @@ func (f *subFlags) runDurable(cmd *cobra.Command, topic string) error {
 	defer cancel()
 	return f.env.WithEvents(cmd.Context(), func(ctx context.Context, c *events.Client) error {
 		o := events.DurableOptions{}
-		if f.from != "" {
+		if word, _ := parse.Choice(f.from, "new"); word == "new" {
+			o.From = events.FromNew
+		} else if f.from != "" {
 			if o.From, err = offsetOf(beginning, c, topic, "--from", f.from); err != nil {
 				return err
 			}
@@ -199,6 +205,8 @@ func newReplay(e *env.Env) *cobra.Command {
 		Long: `replay prints the events stored in a durable topic, and exits.  It does not acknowledge them, and does not need a subscription.  With
 --latest, it prints only the last event for each key, and skips events without a key.  For a dead letter, it also prints the letter's id, the
 job's id, the number of delivery attempts and the last error.
+
+replay fails if --from is an offset above 1 that retention or a purge has dropped, or if events are dropped before it has reached them.
 --timeout applies only to connecting.`,
 		Example: `  pyro-cluster events replay orders --from 2h
   pyro-cluster events replay temperatures --latest
@@ -231,21 +239,35 @@ job's id, the number of delivery attempts and the last error.
 				if err != nil {
 					return err
 				}
-				for event, err := range c.Replay(ctx, args[0], number) {
-					if err == nil {
-						err = printEvent(e, out, &event)
-					}
-					if err != nil {
-						return explainOffset("--from", err)
-					}
+				err = printStored(e, out, c.Replay(ctx, args[0], number))
+				dropped, isDropped := errors.AsType[*events.DroppedError](err)
+				if place, _ := parsePlace(from); isDropped && dropped.Offset == number && place.number == 0 {
+					// A time or "last" names no particular event, and all events that are left come after it.
+					err = printStored(e, out, c.Replay(ctx, args[0], 1))
 				}
-				return nil
+				if dropped, ok := errors.AsType[*events.DroppedError](err); ok {
+					return fmt.Errorf("%w: to go on without the dropped events, give --from first", dropped)
+				}
+				return explainOffset("--from", err)
 			})
 		},
 	}
 	cmd.Flags().StringVar(&from, "from", "first", "`place` to start from: first, last, an offset, a time, or an age such as 2h")
 	cmd.Flags().BoolVar(&latest, "latest", false, "print only the last event for each key")
 	return cmd
+}
+
+// printStored prints the events of a replay, up to its first error.
+func printStored(e *env.Env, w io.Writer, replay iter.Seq2[events.Event, error]) error {
+	for event, err := range replay {
+		if err == nil {
+			err = printEvent(e, w, &event)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // printed is an event in JSON.

@@ -3,8 +3,11 @@ package webui
 import (
 	"context"
 	"encoding/json"
+	"errors"
+	"iter"
 	"log/slog"
 	"net"
+	"slices"
 	"sync"
 
 	"github.com/pyro-cluster/pyro-cluster/acl"
@@ -104,14 +107,23 @@ func (e *events) Latest(ctx context.Context, topic string, n int) ([]console.Eve
 	if last := status.Last + 1; last-from > uint64(n) {
 		from = last - uint64(n)
 	}
-	var list []console.Event
-	for event, err := range c.Replay(ctx, topic, from) {
+	list, err := e.newestFirst(c.Replay(ctx, topic, from), n)
+	if _, isDropped := errors.AsType[*pyroevents.DroppedError](err); isDropped {
+		return e.newestFirst(c.Replay(ctx, topic, 1), n) // retention has moved on since the status
+	}
+	return list, err
+}
+
+// newestFirst returns the last n events of a replay, in reverse order.
+func (e *events) newestFirst(replay iter.Seq2[pyroevents.Event, error], n int) (list []console.Event, err error) {
+	for event, err := range replay {
 		if err != nil {
 			return list, err
 		}
-		list = append([]console.Event{e.toConsole(&event)}, list...)
+		list = slices.Insert(list, 0, e.toConsole(&event))
+		list = list[:min(len(list), n)]
 	}
-	return list[:min(len(list), n)], nil
+	return list, nil
 }
 
 // Listen implements console.Events.

@@ -65,7 +65,7 @@ func (p *pyroCluster) subscriber(ctx context.Context, durable bool, event func([
 		}
 	}
 	if durable {
-		s, err := c.SubscribeDurable(ctx, "bench", "subscriber", events.DurableOptions{})
+		s, err := c.SubscribeDurable(ctx, "bench", "subscriber", events.DurableOptions{From: events.FromNew})
 		if err != nil {
 			return err
 		}
