@@ -1,6 +1,7 @@
 package events
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -66,6 +67,9 @@ type ClientOptions struct {
 	// The timeout also ends an attempt that is in flight, whose outcome is then unknown.  A healthy node
 	// can hold an attempt for [BlockTimeout] while a subscriber is slow, so choose a longer timeout than that.
 	PublishRetryTimeout time.Duration
+	// CloseTimeout is how long [Client.Close] waits for the events that [Client.PublishAsync] has
+	// accepted. Zero means 10 s, and a negative value means that it does not wait.
+	CloseTimeout time.Duration
 	// Logger gets failovers and losses of events. Nil discards them.
 	Logger *slog.Logger
 }
@@ -215,16 +219,20 @@ func pause(ctx context.Context, b *backoff.Backoff) bool {
 	return deadline.Sleep(ctx, d/2+mathrand.N(d/2))
 }
 
-// Close ends all subscriptions and cancels running calls. It discards the events that
-// [Client.PublishAsync] has buffered, so call [Client.Flush] first.
+// Close first waits for the events that [Client.PublishAsync] has accepted, for at most
+// [ClientOptions].CloseTimeout. Then it ends all subscriptions and cancels running calls.
+//
+// It returns an error if any of those events may not have been published, unless [Client.Flush] has
+// reported that already.
 func (c *Client) Close() error {
+	c.publisher.drain(cmp.Or(c.opts.CloseTimeout, drainTimeout))
 	c.mu.Lock()
 	c.closed.Store(true)
 	c.mu.Unlock()
 	c.cancel(core.ErrClosed)
 	c.wg.Wait()
 	c.nodes.Close()
-	return errors.Join(c.writers.Close(), c.bulk.Close(), c.readers.Close())
+	return errors.Join(c.publisher.takeAsyncFailure(), c.writers.Close(), c.bulk.Close(), c.readers.Close())
 }
 
 // TopicInfo describes a pattern that has subscribers, or a topic that is durable or has had events.

@@ -23,6 +23,7 @@ const (
 	publishTimeout      = BlockTimeout + 10*time.Second // how long to wait for the reply to one batch
 	publishRetryTimeout = 30 * time.Second              // the default of ClientOptions.PublishRetryTimeout
 	confirmTimeout      = 5 * time.Second               // how long to query the outcome of a batch that a node may have
+	drainTimeout        = 10 * time.Second              // the default of ClientOptions.CloseTimeout
 )
 
 // publisher batches the events that arrive while a call is in flight, and sends them with the next
@@ -38,15 +39,21 @@ type publisher struct {
 	waiting []*outgoingBatch // full batches, oldest first
 	room    notify.Broadcast // woken when a batch is taken
 	running bool             // the send goroutine has started
-	ended   bool             // the send goroutine has returned
+	ended   bool             // no more events are accepted
 	last    *outgoingBatch   // the batch that holds the newest event
 	failure error            // the first error since the last Flush
+
+	// Close is concerned only with the events of PublishAsync, since Publish returns its own error.
+	lastAsync    *outgoingBatch // the batch that holds the newest of them
+	asyncFailed  int            // how many have failed since the last Flush
+	asyncFailure error          // the error of the first that has
 }
 
 // outgoingBatch holds the events of one publish_events call.
 type outgoingBatch struct {
 	events  []byte
 	count   int
+	async   []topicRun    // the events of PublishAsync
 	removed []span        // events whose publishers have canceled them
 	sent    bool          // a node may have it, so it is too late to remove events
 	refused error         // why the last attempt did not reach a node
@@ -54,6 +61,20 @@ type outgoingBatch struct {
 	// Once done is closed:
 	err     error            // outcome for the topics that are not in results
 	results map[string]error // outcome for each durable topic, and each that the ACL denies
+}
+
+// topicRun counts consecutive events of one topic.
+type topicRun struct {
+	topic string
+	count int
+}
+
+// noteAsync records that the batch has got an event from PublishAsync.
+func (b *outgoingBatch) noteAsync(topic string) {
+	if len(b.async) == 0 || b.async[len(b.async)-1].topic != topic {
+		b.async = append(b.async, topicRun{topic: topic})
+	}
+	b.async[len(b.async)-1].count++
 }
 
 // outcome returns the error for the batch's events of a topic, or nil.
@@ -90,23 +111,24 @@ func (p *publisher) init() {
 	p.work = make(chan struct{}, 1)
 }
 
-// Publish publishes a message and waits until a node has it. The message is any value that
-// [core.Proxy.Call] takes as an argument. Concurrent calls are batched, and a client's events keep
-// the order of its calls.
+// Publish sends a message to the present subscribers of a topic, and waits until a node has it. The
+// message is any value that [core.Proxy.Call] takes as an argument. Concurrent calls are batched,
+// and a client's events keep the order of its calls. For an event that must be stored, use
+// [Client.Append].
 //
 // An event is never published twice. While it is certain that no node has it, the client tries
 // other nodes, until ctx ends or for [ClientOptions].PublishRetryTimeout, which is 30 s by default.
 // When ctx ends, the event is withdrawn unless a node may already have it. After an error the event
 // may have been published, unless [core.OutcomeOf] says that it was not.
 //
-// For a durable topic, Publish waits until a quorum has the event on disk. If the node does not
+// If the node knows the topic as durable, Publish waits until a quorum has the event on disk. Without a
 // reply, the client retries at the others for 5 s, and the topic deduplicates. The error wraps
 // [ErrDiskFull] or [ErrUnknownTopic] if the topic rejected the event, and [ErrOverloaded] if the
 // nodes refused it until the client gave up.
 //
 // The error is a [python.PermissionError] if the ACL denies publishing to the topic.
 func (c *Client) Publish(ctx context.Context, topic string, message any) error {
-	batch, event, err := c.add(ctx, topic, message)
+	batch, event, err := c.add(ctx, topic, message, false)
 	if err != nil {
 		return err
 	}
@@ -119,9 +141,9 @@ func (c *Client) Publish(ctx context.Context, topic string, message any) error {
 }
 
 // PublishAsync is like [Client.Publish], but waits only for room in the client's buffer.
-// [Client.Flush] reports later errors.
+// [Client.Flush] or [Client.Close] reports later errors.
 func (c *Client) PublishAsync(ctx context.Context, topic string, message any) error {
-	_, _, err := c.add(ctx, topic, message)
+	_, _, err := c.add(ctx, topic, message, true)
 	return err
 }
 
@@ -142,17 +164,45 @@ func (c *Client) Flush(ctx context.Context) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	err := p.failure
-	p.failure = nil
+	p.failure, p.asyncFailed, p.asyncFailure = nil, 0, nil
 	return err
 }
 
+// drain stops accepting events, and waits until those of PublishAsync have an outcome, or for timeout.
+func (p *publisher) drain(timeout time.Duration) {
+	p.mu.Lock()
+	p.ended = true
+	p.room.Wake()
+	last := p.lastAsync
+	p.mu.Unlock()
+	if last == nil {
+		return
+	}
+	select {
+	case <-last.done:
+	case <-time.After(timeout):
+	}
+}
+
+// takeAsyncFailure returns an error for the failed events of PublishAsync that no call has reported yet.
+func (p *publisher) takeAsyncFailure() error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	count, cause := p.asyncFailed, p.asyncFailure
+	p.asyncFailed, p.asyncFailure = 0, nil
+	if count == 0 {
+		return nil
+	}
+	return fmt.Errorf("events: close: %d of the events of PublishAsync may not have been published: %w", count, cause)
+}
+
 // add appends an event to the current batch, and waits for room if necessary.
-func (c *Client) add(ctx context.Context, topic string, message any) (*outgoingBatch, span, error) {
+func (c *Client) add(ctx context.Context, topic string, message any, isAsync bool) (*outgoingBatch, span, error) {
 	if err := CheckTopic(topic); err != nil {
 		return nil, span{}, &core.LocalError{Err: fmt.Errorf("events: %w", err)}
 	}
 	for {
-		batch, event, room, err := c.tryAdd(topic, message)
+		batch, event, room, err := c.tryAdd(topic, message, isAsync)
 		if room == nil {
 			return batch, event, err
 		}
@@ -166,7 +216,7 @@ func (c *Client) add(ctx context.Context, topic string, message any) (*outgoingB
 
 // tryAdd appends an event to the current batch. If the buffer is full, it returns a channel to wait
 // on before the next try.
-func (c *Client) tryAdd(topic string, message any) (batch *outgoingBatch, event span, room <-chan struct{}, err error) {
+func (c *Client) tryAdd(topic string, message any, isAsync bool) (batch *outgoingBatch, event span, room <-chan struct{}, err error) {
 	p := &c.publisher
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -175,14 +225,14 @@ func (c *Client) tryAdd(topic string, message any) (batch *outgoingBatch, event 
 		return nil, span{}, nil, core.ErrClosed
 	}
 	if len(p.waiting) < maxWaitingBatches {
-		batch, event, err = p.put(topic, message)
+		batch, event, err = p.put(topic, message, isAsync)
 		return batch, event, nil, err
 	}
 	return nil, span{}, p.room.Channel(), nil
 }
 
 // put encodes an event into the current batch. The caller holds p.mu.
-func (p *publisher) put(topic string, message any) (*outgoingBatch, span, error) {
+func (p *publisher) put(topic string, message any, isAsync bool) (*outgoingBatch, span, error) {
 	b := p.filling
 	if b == nil {
 		b = &outgoingBatch{events: *batchBuffers.Get().(*[]byte), done: make(chan struct{})}
@@ -198,6 +248,10 @@ func (p *publisher) put(topic string, message any) (*outgoingBatch, span, error)
 	b.events = encoded
 	b.count++
 	p.last = b
+	if isAsync {
+		b.noteAsync(topic)
+		p.lastAsync = b
+	}
 	if b.count == protocol.MaxPublishEvents || len(b.events) >= protocol.BatchBytes {
 		p.waiting = append(p.waiting, b)
 		p.filling = nil
@@ -297,6 +351,12 @@ func (p *publisher) finishLocked(b *outgoingBatch, err error) {
 	}
 	p.failure = cmp.Or(p.failure, err)
 	b.sent, b.err = true, err
+	for _, run := range b.async {
+		if failure := b.outcome(run.topic); failure != nil {
+			p.asyncFailed += run.count
+			p.asyncFailure = cmp.Or(p.asyncFailure, failure)
+		}
+	}
 	close(b.done)
 }
 

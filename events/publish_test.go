@@ -17,6 +17,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events/internal/fakenet"
 	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
 // published are the calls that event servers took, as "first:messages".
@@ -467,5 +468,94 @@ func BenchmarkPublish(b *testing.B) {
 				}
 			}
 		})
+	})
+}
+
+func TestCloseFlushes(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeNet(t)
+		var p published
+		m, answer := gated(&p)
+		f.serve("a:9090", m)
+		c := f.client("a")
+		mustPublishAsync(t, c, "sent")
+		synctest.Wait()
+		mustPublishAsync(t, c, "buffered")
+		closed := async(c.Close)
+		synctest.Wait()
+		checkOutcome(t, "during Close", c.PublishAsync(t.Context(), "t", "late"), core.CallNotExecuted, core.ErrClosed)
+		close(answer)
+		if err := <-closed; err != nil {
+			t.Errorf("Close: %v", err)
+		}
+		p.want(t, "1: sent", "2: buffered")
+	})
+}
+
+func TestCloseReportsWhatIsLeft(t *testing.T) {
+	t.Parallel()
+	for option, wait := range map[time.Duration]time.Duration{0: 10 * time.Second, time.Second: time.Second, -1: 0} {
+		synctest.Test(t, func(t *testing.T) {
+			c, err := NewClient([]string{"absent"}, ClientOptions{Proxy: core.ProxyOptions{Dial: newFakeNet(t).Dial}, CloseTimeout: option})
+			if err != nil {
+				t.Fatal(err)
+			}
+			mustPublishAsync(t, c, 1, 2, 3)
+			began := time.Now()
+			err = c.Close()
+			if took := time.Since(began); took != wait || !strings.Contains(fmt.Sprint(err), "3 of the events") {
+				t.Errorf("CloseTimeout %v: got %v after %v, want an error for 3 events after %v", option, err, took, wait)
+			}
+			if err := c.Close(); err != nil {
+				t.Errorf("second Close: %v", err)
+			}
+		})
+	}
+}
+
+func TestCloseReportsOnlyFailuresThatNobodyHasSeen(t *testing.T) {
+	t.Parallel()
+	for name, row := range map[string]struct {
+		publish   func(context.Context, *Client)
+		wantError bool
+	}{
+		"Publish":      {func(ctx context.Context, c *Client) { c.Publish(ctx, "t", 1) }, false},
+		"Flush":        {func(ctx context.Context, c *Client) { c.PublishAsync(ctx, "t", 1); c.Flush(ctx) }, false},
+		"PublishAsync": {func(ctx context.Context, c *Client) { c.PublishAsync(ctx, "t", 1) }, true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFakeNet(t)
+			f.serve("a:9090", fakeMethods{publish: func(context.Context, int64, []protocol.Submission) error {
+				return python.ValueError.New("refused")
+			}})
+			c := f.client("a")
+			row.publish(t.Context(), c)
+			synctest.Wait()
+			if err := c.Close(); (err != nil) != row.wantError {
+				t.Errorf("%s: Close returns %v, want an error: %v", name, err, row.wantError)
+			}
+		})
+	}
+}
+
+func TestAppendToAMissingTopicNamesBothRemedies(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeNet(t)
+		refuse := func(context.Context, []any) (any, error) {
+			return nil, protocol.Refusal("t", fsm.Result{Code: fsm.UnknownTopic})
+		}
+		params := []expose.Param{{Name: "topic"}, {Name: "next"}, {Name: "events"}, {Name: "delays", Optional: true}}
+		f.Serve("a:9090", &expose.Servant{Class: "Fake", Methods: []expose.Method{
+			{Name: "append_events", Params: params, Func: refuse}, {Name: "store_events", Params: params, Func: refuse},
+		}})
+		for _, delay := range []time.Duration{0, time.Hour} {
+			_, err := f.client("a").Append(t.Context(), "t", NewEvent{Delay: delay})
+			checkOutcome(t, "Append", err, core.CallNotExecuted, ErrUnknownTopic)
+			if text := fmt.Sprint(err); !strings.Contains(text, "CreateTopic") || !strings.Contains(text, "Publish") {
+				t.Errorf("delay %v: got %q, want both remedies", delay, text)
+			}
+		}
 	})
 }

@@ -158,14 +158,27 @@ func (c *Client) AppendAt(ctx context.Context, topic string, next uint64, events
 		nodes = c.bulk
 	}
 	if slices.ContainsFunc(events, func(e NewEvent) bool { return e.Delay != 0 }) {
-		return c.appendDelayed(ctx, nodes, topic, next, encoded, events)
+		last, err = c.appendDelayed(ctx, nodes, topic, next, encoded, events)
+		return last, withRemedies(err)
 	}
 	args := []any{next, encoded}
-	if created, ok := c.created.Load(topic); ok {
+	created, isPinned := c.created.Load(topic)
+	if isPinned {
 		args = append(args, created)
 	}
 	err = c.session.Change(ctx, func(ctx context.Context) error { return c.call(ctx, nodes, topic, "append_events", &last, args...) })
-	return last, err
+	if isPinned {
+		return last, err // with SameTopics, a new topic is no remedy
+	}
+	return last, withRemedies(err)
+}
+
+// withRemedies adds what the sender can do to the error of an append to a topic that is not durable.
+func withRemedies(err error) error {
+	if !errors.Is(err, ErrUnknownTopic) {
+		return err
+	}
+	return fmt.Errorf("%w: create it with CreateTopic, or use Publish to reach only the present subscribers", err)
 }
 
 // appendDelayed appends events with delays.
