@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -68,30 +69,39 @@ func TestPipeOutlastsALongOutage(t *testing.T) {
 func TestPipeEndsIfTheReachableNodesRefuseIt(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	secretFile := filepath.Join(t.TempDir(), "secret")
-	writeFile(t, secretFile, strings.Repeat("s", 16))
-	node := start(t, oneNode(t.TempDir(), "--secret-file", secretFile)...)
-	uri := uriOf(t, node.line("URI = "))
-	node.line("ready")
-	refusing := join(uri.Host, uri.Port)
+	port, dir := testport.Reserve(t, 0, 1, 2), t.TempDir()
+	refusing := join("127.0.0.1", port)
 	down := join("127.0.0.1", testport.Reserve(t, 0))
+	serve := []string{"server", "--data-dir", dir, "--host", "127.0.0.1", "--port", fmt.Sprint(port), "--expect", "1"}
+	node := start(t, serve...)
+	node.line("ready")
+	must(t, "events", "create", "orders", "--ns", refusing)
 
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second+deadline)
 	defer cancel()
-	plain := runPipe(ctx, "events", "pub", "orders", "-", "--ns", refusing+","+down)
-	// These wait for the node that is down, which may accept the secret.
+	plain := runPipe(ctx, "events", "pub", "orders", "-", "--ns", refusing+","+down, "--live")
+	// These wait for the node that is down, which may accept them.
 	patient := map[string]*runningPipe{
-		"key":     runPipe(ctx, "events", "pub", "orders", "-", "--ns", down+","+refusing, "--key", "k"),
-		"timeout": runPipe(ctx, "events", "pub", "orders", "-", "--ns", down+","+refusing, "--timeout", "1h"),
+		"stored":  runPipe(ctx, "events", "pub", "orders", "-", "--ns", down+","+refusing),
+		"timeout": runPipe(ctx, "events", "pub", "orders", "-", "--ns", down+","+refusing, "--live", "--timeout", "1h"),
 	}
-	for _, pipe := range patient {
-		fmt.Fprintln(pipe.in, "first")
+	writeToAll := func(text string) {
+		for _, pipe := range patient {
+			fmt.Fprintln(pipe.in, text)
+		}
+		fmt.Fprintln(plain.in, text)
 	}
-	fmt.Fprintln(plain.in, "first")
+	writeToAll("first")
+	eventually(t, "the first lines", "3", func() string { return fmt.Sprint(len(storedMessages(t, refusing, "orders"))) })
+	node.stop()
+	secretFile := filepath.Join(t.TempDir(), "secret")
+	writeFile(t, secretFile, strings.Repeat("s", 16))
+	start(t, append(serve, "--secret-file", secretFile)...).line("ready")
+	writeToAll("second")
 
 	code := <-plain.code
 	text := plain.warnings()
-	namesCause := strings.Contains(text, "line 1 may not be published") && strings.Contains(text, "--secret-file")
+	namesCause := strings.Contains(text, "line 2 may not be published") && strings.Contains(text, "--secret-file")
 	if code != env.ExitRefused || !namesCause || strings.Contains(text, "no node is reachable") {
 		t.Errorf("exit %d, stderr %q, want a refusal that names the line and the secret", code, text)
 	}
@@ -107,36 +117,51 @@ func TestPipeEndsIfTheReachableNodesRefuseIt(t *testing.T) {
 	}
 }
 
-// The pipe's file gets a wrong secret, so its checks of the nodes are refused while its open connection works.
-// This pipe needs 45 s for one batch, and another node is down.
-func TestPipeThatMakesProgressIgnoresRefusals(t *testing.T) {
+// A live publication gives its events up after 10 s without a quorum.
+func TestPipeLosesNoLineWithoutAQuorum(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	dir := t.TempDir()
-	nodeSecret, pipeSecret := filepath.Join(dir, "node"), filepath.Join(dir, "pipe")
-	writeFile(t, nodeSecret, strings.Repeat("a", 16))
-	writeFile(t, pipeSecret, strings.Repeat("a", 16))
-	node := start(t, oneNode(t.TempDir(), "--secret-file", nodeSecret)...)
-	uri := uriOf(t, node.line("URI = "))
-	node.line("ready")
-	ns := join(uri.Host, uri.Port)
-	must(t, "events", "create", "orders", "--ns", ns, "--secret-file", nodeSecret)
+	ports := []int{testport.Reserve(t, 0, 1, 2), testport.Reserve(t, 0, 1, 2)}
+	dirs := []string{t.TempDir(), t.TempDir()}
+	peers := join("127.0.0.1", ports[0]+2) + "," + join("127.0.0.1", ports[1]+2)
+	startNode := func(i int) *command {
+		return start(t, "server", "--data-dir", dirs[i], "--host", "127.0.0.1", "--port", fmt.Sprint(ports[i]), "--expect", "2", "--join", peers)
+	}
+	first, second := startNode(0), startNode(1)
+	first.line("ready")
+	second.line("ready")
+	ns := join("127.0.0.1", ports[0])
+	must(t, "events", "create", "orders", "--ns", ns)
+	second.stop()
 
-	slow := slowRelay(t, ns, 100*time.Millisecond)
-	down := join("127.0.0.1", testport.Reserve(t, 0))
-	pipe := runPipe(t.Context(), "events", "pub", "orders", "-", "--key", "k", "--ns", slow+","+down, "--secret-file", pipeSecret)
-	io.WriteString(pipe.in, strings.Repeat("1\n", 450))
+	pipe := runPipe(t.Context(), "events", "pub", "orders", "-", "--ns", ns)
+	var want []string
+	for number := range 15 {
+		want = append(want, fmt.Sprint(number))
+		fmt.Fprintln(pipe.in, number)
+		time.Sleep(time.Second)
+	}
 	pipe.in.Close()
-	hasBegun := func() string {
-		return fmt.Sprint(must(t, "events", "replay", "orders", "--ns", ns, "--secret-file", nodeSecret) != "")
+	if r := cliInput(t, "hello\n", "events", "pub", "news", "-", "--live", "--ns", ns); r.code != env.ExitOK {
+		t.Errorf("--live without a quorum: exit %d, stderr %q", r.code, r.stderr)
 	}
-	eventually(t, "the first line", "true", hasBegun)
-	writeFile(t, pipeSecret, strings.Repeat("b", 16))
+	startNode(1)
 
-	code := <-pipe.code
-	if warnings := pipe.warnings(); code != env.ExitOK || strings.Contains(warnings, "no node accepts") {
-		t.Errorf("exit %d, stderr %q", code, warnings)
+	if code := <-pipe.code; code != env.ExitOK || !strings.Contains(pipe.warnings(), "no quorum") {
+		t.Errorf("exit %d, stderr %q, want success and a warning", code, pipe.warnings())
 	}
+	if got := storedMessages(t, ns, "orders"); !slices.Equal(got, want) {
+		t.Errorf("stored %q, want %q", got, want)
+	}
+}
+
+// storedMessages returns the messages of a topic, each of which is one word.
+func storedMessages(t *testing.T, ns, topic string) (messages []string) {
+	for line := range strings.Lines(must(t, "events", "replay", topic, "--ns", ns)) {
+		fields := strings.Fields(line)
+		messages = append(messages, fields[len(fields)-1])
+	}
+	return messages
 }
 
 func TestPipeWithASlowCallIgnoresRefusalsOfNewConnections(t *testing.T) {
@@ -154,7 +179,7 @@ func TestPipeWithASlowCallIgnoresRefusalsOfNewConnections(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		return nil
 	})
-	if r := cliInput(t, "first\n", "events", "pub", "orders", "-", "--ns", ns); r.code != env.ExitOK || r.stderr != "" {
+	if r := cliInput(t, "first\n", "events", "pub", "orders", "-", "--live", "--ns", ns); r.code != env.ExitOK || r.stderr != "" {
 		t.Errorf("exit %d, stderr %q", r.code, r.stderr)
 	}
 }
@@ -183,48 +208,6 @@ func startFakeBroker(t *testing.T, options core.DaemonOptions, publish func(cont
 	return ln.Addr().String()
 }
 
-// slowRelay returns an address that leads to target, with a delay for each request.
-func slowRelay(t *testing.T, target string, delay time.Duration) string {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { ln.Close() })
-	relay := func(client net.Conn) {
-		defer client.Close()
-		server, err := net.Dial("tcp", target)
-		if err != nil {
-			return
-		}
-		defer server.Close()
-		go func() {
-			defer client.Close()
-			io.Copy(client, server)
-		}()
-		io.Copy(slowWriter{server, delay}, client)
-	}
-	go func() {
-		for {
-			client, err := ln.Accept()
-			if err != nil {
-				return
-			}
-			go relay(client)
-		}
-	}()
-	return ln.Addr().String()
-}
-
-type slowWriter struct {
-	to    io.Writer
-	delay time.Duration
-}
-
-func (w slowWriter) Write(b []byte) (int, error) {
-	time.Sleep(w.delay)
-	return w.to.Write(b)
-}
-
 func TestPipeDoesNotTakeADoubtForTheEndOfAnOutage(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
@@ -248,7 +231,7 @@ func checkPipeAtACrashingNode(t *testing.T, input string) {
 	})
 	ctx, cancel := context.WithTimeout(t.Context(), 12*time.Second) // The client gives a call up after 5 s.
 	defer cancel()
-	pipe := runPipe(ctx, "events", "pub", "orders", "-", "--ns", ns)
+	pipe := runPipe(ctx, "events", "pub", "orders", "-", "--live", "--ns", ns)
 	go func() {
 		defer pipe.in.Close()
 		io.WriteString(pipe.in, input)
@@ -269,14 +252,8 @@ func checkPipesInOutage(t *testing.T, extra time.Duration) {
 		node.line("ready")
 		return node
 	}
-	stored := func(topic string) (numbers []string) {
-		for line := range strings.Lines(must(t, "events", "replay", topic, "--ns", ns)) {
-			fields := strings.Fields(line)
-			numbers = append(numbers, fields[len(fields)-1])
-		}
-		return numbers
-	}
-	// The plain pipes get more lines than the client buffers, so their batches could overtake each other.
+	stored := func(topic string) []string { return storedMessages(t, ns, topic) }
+	// Some pipes get more lines than the client buffers, so their batches could overtake each other.
 	kinds := []struct {
 		topic string
 		flags []string
@@ -284,6 +261,7 @@ func checkPipesInOutage(t *testing.T, extra time.Duration) {
 		pipe  *runningPipe
 	}{
 		{topic: "plain", lines: 12_000},
+		{topic: "live", flags: []string{"--live"}, lines: 12_000},
 		{topic: "timeout", flags: []string{"--timeout", "10m"}, lines: 3000},
 		{topic: "key", flags: []string{"--key", "k"}, lines: 20},
 		{topic: "delay", flags: []string{"--delay", "1s"}, lines: 20},

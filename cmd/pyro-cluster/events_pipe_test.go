@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"net"
 	"strings"
@@ -65,9 +66,29 @@ func TestPubFromAPipe(t *testing.T) {
 	t.Run("the lines before a refused one arrive", func(t *testing.T) {
 		must(t, "events", "create", "refused", "--ns", ns)
 		tooLarge := strings.Repeat("x", events.MaxEventBytes)
-		r := cliInput(t, good+"\n"+tooLarge+"\n2\n", "events", "pub", "refused", "-", "--ns", ns)
+		r := cliInput(t, good+"\n"+tooLarge+"\n2\n", "events", "pub", "refused", "-", "--live", "--ns", ns)
 		wantFailure(t, r, "line 2502 may not be published")
 		wantStored(t, "refused", 2500)
+	})
+	t.Run("lines that fill several appends", func(t *testing.T) {
+		must(t, "events", "create", "wide", "--ns", ns)
+		floats := "[" + strings.Repeat("0.1,", events.MaxEventBytes/4-1) + "1]\n" // twice as long when it is encoded
+		r := cliInput(t, good+strings.Repeat(floats, 12), "events", "pub", "wide", "-", "--key", strings.Repeat("k", 255), "--ns", ns)
+		if r.code != env.ExitOK {
+			t.Errorf("exit %d, stderr %q", r.code, r.stderr)
+		}
+		wantStored(t, "wide", 2512)
+	})
+	t.Run("a topic that is not durable needs --live", func(t *testing.T) {
+		for _, message := range []string{"-", "hello"} {
+			r := cliInput(t, "hello\n", "events", "pub", "missing", message, "--ns", ns)
+			if r.code != env.ExitNotFound || !strings.Contains(r.stderr, "events create") || !strings.Contains(r.stderr, "--live") {
+				t.Errorf("pub %s: exit %d, stderr %q, want both remedies", message, r.code, r.stderr)
+			}
+			if r := cliInput(t, "hello\n", "events", "pub", "missing", message, "--live", "--ns", ns); r.code != env.ExitOK {
+				t.Errorf("pub %s --live: exit %d, stderr %q", message, r.code, r.stderr)
+			}
+		}
 	})
 	t.Run("the timeout does not limit the pipe", func(t *testing.T) {
 		must(t, "events", "create", "slow", "--ns", ns)
@@ -83,22 +104,47 @@ func TestPubFromAPipe(t *testing.T) {
 	})
 }
 
-func TestPubFromAPipeInAnOutage(t *testing.T) {
+func TestPubFromAPipeWithAWrongAddress(t *testing.T) {
 	t.Parallel()
 	nobody := join("127.0.0.1", testport.Reserve(t, 0))
-	for name, flags := range map[string][]string{"plain": nil, "with a key": {"--key", "k"}} {
-		args := append([]string{"events", "pub", "orders", "-", "--ns", nobody}, flags...)
+	shortTimeout := env.Machine{Variables: map[string]string{"PCLUSTER_TIMEOUT": "100ms"}}
+	for _, flag := range []string{"--live=false", "--live"} {
+		_, wait := startPipe(t.Context(), t, shortTimeout, "events", "pub", "orders", "-", flag, "--ns", nobody)
+		if r := wait(); r.code != env.ExitUnreachable || !strings.Contains(r.stderr, "no answer from "+nobody) {
+			t.Errorf("%s: exit %d, stderr %q, want that no node answers", flag, r.code, r.stderr)
+		}
+	}
+}
+
+func TestPubFromAPipeInAnOutage(t *testing.T) {
+	t.Parallel()
+	for name, flag := range map[string]string{"stored": "--live=false", "live": "--live"} {
+		// beginOutage returns a pipe that has published line 1, and whose node has stopped.
+		beginOutage := func(ctx context.Context, t *testing.T, machine env.Machine, flags ...string) (io.Writer, func() result) {
+			node := start(t, oneNode(t.TempDir())...)
+			uri := uriOf(t, node.line("URI = "))
+			node.line("ready")
+			ns := join(uri.Host, uri.Port)
+			must(t, "events", "create", "orders", "--ns", ns)
+			in, wait := startPipe(ctx, t, machine, append([]string{"events", "pub", "orders", "-", flag, "--ns", ns}, flags...)...)
+			io.WriteString(in, "first\n")
+			eventually(t, "the first line", "true", func() string { return fmt.Sprint(must(t, "events", "replay", "orders", "--ns", ns) != "") })
+			node.stop()
+			return in, wait
+		}
 		t.Run(name+" fails after --timeout", func(t *testing.T) {
-			in, wait := startPipe(t.Context(), t, env.Machine{}, append(args, "--timeout", "100ms")...)
-			io.WriteString(in, "\nfirst\n")
-			wantFailure(t, wait(), "line 2 may not be published")
+			t.Parallel()
+			in, wait := beginOutage(t.Context(), t, env.Machine{}, "--timeout", "3s")
+			io.WriteString(in, "\nsecond\n")
+			wantFailure(t, wait(), "line 3 may not be published")
 		})
 		t.Run(name+" outlasts the timeout of a variable", func(t *testing.T) {
+			t.Parallel()
 			ctx, interrupt := context.WithCancel(t.Context())
-			defer time.AfterFunc(500*time.Millisecond, interrupt).Stop()
-			in, wait := startPipe(ctx, t, env.Machine{Variables: map[string]string{"PCLUSTER_TIMEOUT": "50ms"}}, args...)
-			io.WriteString(in, "first\n")
-			wantFailure(t, wait(), "line 1 may not be published")
+			in, wait := beginOutage(ctx, t, env.Machine{Variables: map[string]string{"PCLUSTER_TIMEOUT": "3s"}})
+			defer time.AfterFunc(3500*time.Millisecond, interrupt).Stop()
+			io.WriteString(in, "second\n")
+			wantFailure(t, wait(), "line 2 may not be published")
 			if ctx.Err() == nil {
 				t.Error("the command has given up before it was interrupted")
 			}
@@ -133,7 +179,7 @@ func TestPubFromAPipeContinuesAfterADoubt(t *testing.T) {
 	}
 	go node.Serve(t.Context())
 
-	in, wait := startPipe(t.Context(), t, env.Machine{}, "events", "pub", "orders", "-", "--ns", ln.Addr().String())
+	in, wait := startPipe(t.Context(), t, env.Machine{}, "events", "pub", "orders", "-", "--live", "--ns", ln.Addr().String())
 	io.WriteString(in, "first\n")
 	<-batches
 	io.WriteString(in, "second\n")

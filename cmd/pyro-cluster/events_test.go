@@ -24,10 +24,10 @@ func TestEvents(t *testing.T) {
 	sub := start(t, "events", "sub", "News", "prices.*.eur", "$cluster.name", "--count", "5", "--ns", nodes[0], "-o", "json")
 	eventually(t, "streams of three patterns", "3", func() string { return streams(t, nodes[0]) })
 	subscribe(t, nodes[0], "any") // returns when the other nodes know this pattern, and those before it
-	must(t, "events", "pub", "NEWS", "hello, world", `{"a": [1, null]}`, "--ns", nodes[1])
-	must(t, "events", "pub", "prices.abc.eur", "12", "--string", "--ns", nodes[2])
-	must(t, "events", "pub", "other", "1", "--ns", nodes[2])
-	r := cliInput(t, "\n \t\na line\n\n", "events", "pub", "news", "-", "--ns", nodes[1])
+	must(t, "events", "pub", "NEWS", "hello, world", `{"a": [1, null]}`, "--live", "--ns", nodes[1])
+	must(t, "events", "pub", "prices.abc.eur", "12", "--string", "--live", "--ns", nodes[2])
+	must(t, "events", "pub", "other", "1", "--live", "--ns", nodes[2])
+	r := cliInput(t, "\n \t\na line\n\n", "events", "pub", "news", "-", "--live", "--ns", nodes[1])
 	if r.code != env.ExitOK {
 		t.Errorf("pub from stdin: exit %d, %s", r.code, r.stderr)
 	}
@@ -98,7 +98,8 @@ func TestEventsOfNamedCallers(t *testing.T) {
 	must(t, as("ann", "events", "create", "prices.kept")...)
 	must(t, as("joe", "events", "pub", "Prices.kept", "17")...)
 	for _, command := range [][]string{
-		{"events", "pub", "news", "17"}, {"events", "sub", "prices.>"}, {"events", "sub", "prices.kept", "--durable", "joe"}, {"events", "create", "prices.more"},
+		{"events", "pub", "news", "17"}, {"events", "pub", "news", "17", "--live"},
+		{"events", "sub", "prices.>"}, {"events", "sub", "prices.kept", "--durable", "joe"}, {"events", "create", "prices.more"},
 		{"events", "remove", "prices.kept"}, {"replicate", "bank", "PYRO:bank@localhost:1", "--state", "get,set"},
 	} {
 		r := cli(t, as("joe", command...)...)

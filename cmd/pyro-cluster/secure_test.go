@@ -60,7 +60,7 @@ func TestSecureNode(t *testing.T) {
 	eventually(t, "a subscriber of news", "true", func() string {
 		return fmt.Sprint(strings.Contains(must(t, ask(known, "events", "topics")...), "news"))
 	})
-	must(t, ask(known, "events", "pub", "news", "hello")...)
+	must(t, ask(known, "events", "pub", "news", "hello", "--live")...)
 	if r := sub.wait(); r.code != env.ExitOK {
 		t.Errorf("sub: exit %d, stderr %q", r.code, r.stderr)
 	}
@@ -76,7 +76,7 @@ func TestSecureNode(t *testing.T) {
 		{"another authority", append(ns, "--tls-ca", theirs.File), env.ExitUnreachable, "unknown authority: check --tls-ca, --tls-cert and --tls-key"},
 		{"no secret", shown, env.ExitRefused, "rejected: access denied: check --secret-file, --tls-cert and --tls-key"},
 	} {
-		for _, command := range [][]string{{"ns", "lookup", "bank"}, {"events", "topics"}, {"events", "pub", "news", "hello"}, {"events", "sub", "news"}, {"loadtest", "run", "PYRONAME:bank"}} {
+		for _, command := range [][]string{{"ns", "lookup", "bank"}, {"events", "topics"}, {"events", "pub", "news", "hello"}, {"events", "pub", "news", "-"}, {"events", "sub", "news"}, {"loadtest", "run", "PYRONAME:bank"}} {
 			r := cli(t, ask(slices.Concat(tt.flags, []string{"--timeout", "1h"}), command...)...) // not that it waits
 			if r.code != tt.code || !strings.HasSuffix(r.lastLine(), tt.hint) {
 				t.Errorf("%s, %s: exit %d, %q; want %d and ... %q", tt.name, command, r.code, r.lastLine(), tt.code, tt.hint)
@@ -97,7 +97,7 @@ func TestSecureNode(t *testing.T) {
 	must(t, ask(known, "loadtest", "run", "PYRONAME:loadtest", "--work", "add=1,lookup=1", "--duration", "200ms", "--warmup", "0s", "--callers", "2", "--slo", "errors=0")...)
 	// The node calls subscribers by TLS, too.
 	called := serveListener(t, uri, certs.Options{Cert: member, Key: memberKey, CA: ours.File})
-	must(t, ask(known, "events", "pub", "alerts", "fire")...)
+	must(t, ask(known, "events", "pub", "alerts", "fire", "--live")...)
 	select {
 	case <-called:
 	case <-time.After(deadline):

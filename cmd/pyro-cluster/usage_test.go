@@ -87,6 +87,8 @@ func TestErrors(t *testing.T) {
 			`events sub: queue of -1 events: want 1 to 100000: see docs/events.md for topics and messages`},
 		{"remove, empty subscription", []string{"events", "remove", "a", "--durable", ""}, 2, "events remove: --durable is empty: give a name, or leave the flag out"},
 		{"sub, empty subscription", []string{"events", "sub", "a", "--durable", ""}, 2, "events sub: --durable is empty: give a name, or leave the flag out"},
+		{"pub, live with a key", []string{"events", "pub", "a", "b", "--live", "--key", "k"}, 2,
+			"events pub: --id, --key and --delay are for stored events: leave them out, or leave --live out"},
 		{"pub, empty id", []string{"events", "pub", "a", "b", "--id", ""}, 2, "events pub: --id is empty: give a name, or leave the flag out"},
 		{"purge everything?", []string{"events", "purge", "a"}, 2, "events purge: got no --before: say which is the first event to keep: --before 120000"},
 		{"nothing reachable, replay", []string{"events", "replay", "a", "--ns", nobody, "--timeout", "300ms"}, 3, "events replay: no answer from " + nobody + refused},

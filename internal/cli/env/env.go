@@ -139,8 +139,9 @@ func (e *Env) WithEvents(ctx context.Context, f func(ctx context.Context, c *eve
 		return err
 	}
 	proxy.ConnectTimeout = e.Timeout
-	// Only --timeout limits a publication, so that a pipe without it outlasts any outage.
-	c, err := events.NewClient(e.Nodes, events.ClientOptions{Proxy: proxy, PublishRetryTimeout: -1})
+	// Only --timeout limits a publication, so that a pipe without it outlasts any outage.  A command
+	// flushes its own events, and must not wait for them again after its timeout or an interrupt.
+	c, err := events.NewClient(e.Nodes, events.ClientOptions{Proxy: proxy, PublishRetryTimeout: -1, CloseTimeout: -1})
 	if err != nil {
 		return UsageError(err, "name the nodes as host:port,host:port")
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/deadline"
@@ -23,10 +24,29 @@ const (
 
 const outageEnded = "the nodes are reachable again"
 
+var errNoQuorum = errors.New("no quorum of the nodes answers")
+
 // outage is the result of checking the nodes.  The zero value means that the pipe need not wait for them.
 type outage struct {
 	cause     error
 	isRefusal bool // a node is up, but disagrees with the client on TLS or credentials
+}
+
+// awaitFirstContact waits until a node replies, if only with an exception.  A pipe waits out only the
+// outages that come later, since nodes that have never answered may be at other addresses.
+func awaitFirstContact(ctx context.Context, c *events.Client, timeout time.Duration) error {
+	ctx, cancel := limited(ctx, timeout)
+	defer cancel()
+	for {
+		_, err := c.Topics(ctx)
+		if _, isReply := errors.AsType[*python.Exception](err); isReply && !env.IsUnanswered(err) {
+			return nil
+		}
+		// The call has a time limit of its own, which may be the shorter one.
+		if ctx.Err() != nil || !errors.Is(err, context.DeadlineExceeded) {
+			return err
+		}
+	}
 }
 
 // reportingOutages runs publish.  The client retries silently, so this warns if no node is reachable
@@ -60,12 +80,12 @@ func (p *pipe) reportingOutages(ctx context.Context, c *events.Client, publish f
 // watchNodes reports each change of the nodes' reachability, and returns the last state.  It runs until
 // ctx ends, or until it gives up because of refusals.
 func (p *pipe) watchNodes(ctx context.Context, c *events.Client) (last outage, hasGivenUp bool) {
-	// A pipe that has a timeout waits for that long, and one that appends waits without a limit.
-	mayGiveUp := p.timeout <= 0 && !p.needsDurableTopic()
+	// A pipe that has a timeout waits for that long, and one that stores its lines waits without a limit.
+	mayGiveUp := p.timeout <= 0 && p.live
 	var refusedFor time.Duration // since a node has last answered
 	for {
 		began := time.Now()
-		now := p.checkIfStalled(ctx, c)
+		now := p.checkAfterPause(ctx, c)
 		if ctx.Err() != nil {
 			return last, false
 		}
@@ -75,6 +95,8 @@ func (p *pipe) watchNodes(ctx context.Context, c *events.Client) (last outage, h
 			p.warn(outageEnded)
 		case now.isRefusal && refusedFor == 0:
 			p.warn("no node accepts the connection, so the input waits: " + p.reason(now.cause))
+		case now.cause == errNoQuorum && last.cause == nil:
+			p.warn(errNoQuorum.Error() + ", so the input waits")
 		case now.cause != nil && last.cause == nil:
 			p.warn("no node is reachable, so the input waits: " + p.reason(now.cause))
 		}
@@ -91,22 +113,24 @@ func (p *pipe) watchNodes(ctx context.Context, c *events.Client) (last outage, h
 	}
 }
 
-// checkIfStalled pauses, and then checks the nodes unless the pipe has made progress.  A check needs a
-// new connection, which the nodes may refuse while the pipe's own still works.
-func (p *pipe) checkIfStalled(ctx context.Context, c *events.Client) outage {
-	appendsBefore := p.appends.Load()
-	if !deadline.Sleep(ctx, outageCheckPause) || p.appends.Load() != appendsBefore {
+// checkAfterPause pauses, and then checks whether the nodes can take the pipe's lines.
+func (p *pipe) checkAfterPause(ctx context.Context, c *events.Client) outage {
+	if !deadline.Sleep(ctx, outageCheckPause) {
 		return outage{}
 	}
-	result := p.checkNodes(ctx, c)
-	if p.appends.Load() != appendsBefore {
-		return outage{}
+	if found := checkNodes(ctx, c); found.cause != nil || p.live {
+		return found
 	}
-	return result
+	ctx, cancel := context.WithTimeout(ctx, outageCheckTimeout)
+	defer cancel()
+	if _, err := c.TopicStatus(ctx, p.topic); errors.Is(err, context.DeadlineExceeded) {
+		return outage{cause: errNoQuorum}
+	}
+	return outage{}
 }
 
 // checkNodes makes one call.  Any reply to it, even an exception, shows that there is no outage.
-func (p *pipe) checkNodes(ctx context.Context, c *events.Client) outage {
+func checkNodes(ctx context.Context, c *events.Client) outage {
 	ctx, cancel := context.WithTimeout(ctx, outageCheckTimeout)
 	defer cancel()
 	_, err := c.Topics(ctx)

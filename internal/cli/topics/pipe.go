@@ -8,7 +8,6 @@ import (
 	"io"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -23,18 +22,23 @@ import (
 
 const (
 	readAheadLines = 1000
-	// A batch has the lines that are ready, up to these limits.  They are several times those of one call
-	// of the client, since nothing is sent while the pipe waits for the end of a batch.
-	maxBatchLines = 10_000
-	maxBatchBytes = 1 << 20
-	// With a timeout a batch is this many times smaller, about one call, or it would limit several at once.
+	// A stored batch is one append of the lines that are ready, up to these limits.  The one for bytes
+	// leaves room for keys, and for JSON that grows when it is encoded.
+	maxStoredLines = 1000
+	maxStoredBytes = 256 << 10
+	// The limits of a live batch are several times those of one call of the client, since nothing is sent
+	// while the pipe waits for the end of a batch.
+	maxLiveLines = 10_000
+	maxLiveBytes = 1 << 20
+	// With a timeout a live batch is this many times smaller, about one call, or it would limit several at once.
 	callsPerBatch = 10
 )
 
 // line is a message from standard input.
 type line struct {
-	number int
-	text   string
+	number  int
+	size    int // of its text, in bytes
+	message any
 }
 
 // span is a range of line numbers.  The zero value is empty.
@@ -54,8 +58,7 @@ type pipe struct {
 	*publication
 	timeout     time.Duration // limit for each wait for the nodes; zero or less means none
 	unconfirmed span          // the lines that are being published
-	doubts      int           // the number of batches whose outcome is unknown
-	appends     atomic.Int64  // the number of finished calls that have published a single line
+	doubts      int           // the number of live batches whose outcome is unknown
 
 	mu       sync.Mutex // guards warnings
 	warnings io.Writer
@@ -65,6 +68,9 @@ type pipe struct {
 func (f *publication) standardInput(cmd *cobra.Command) error {
 	p := &pipe{publication: f, timeout: f.env.TypedTimeout(cmd), warnings: cmd.ErrOrStderr()}
 	err := f.env.WithEvents(cmd.Context(), func(ctx context.Context, c *events.Client) error {
+		if err := awaitFirstContact(ctx, c, f.env.Timeout); err != nil {
+			return err
+		}
 		return p.run(ctx, c, cmd.InOrStdin())
 	})
 	switch {
@@ -77,13 +83,17 @@ func (f *publication) standardInput(cmd *cobra.Command) error {
 }
 
 func (p *pipe) run(ctx context.Context, c *events.Client, in io.Reader) error {
-	lines, failed := readLines(ctx, in)
+	lines, failed := p.readLines(ctx, in)
+	publishBatch := p.storeBatch
+	if p.live {
+		publishBatch = p.sendBatch
+	}
 	for {
 		first, ok := awaitLine(ctx, lines)
 		if !ok {
 			break
 		}
-		publish := func(ctx context.Context) error { return p.publishBatch(ctx, c, first, lines) }
+		publish := func(ctx context.Context) error { return publishBatch(ctx, c, first, lines) }
 		if err := p.reportingOutages(ctx, c, publish); err != nil {
 			return err
 		}
@@ -111,14 +121,50 @@ func awaitLine(ctx context.Context, lines <-chan line) (next line, ok bool) {
 	return next, ok
 }
 
-// publishBatch publishes a line, and those after it that are ready.
-func (p *pipe) publishBatch(ctx context.Context, c *events.Client, next line, lines <-chan line) error {
-	maxLines, maxBytes := maxBatchLines, maxBatchBytes
+// storeBatch stores a line, and those after it that are ready.
+func (p *pipe) storeBatch(ctx context.Context, c *events.Client, first line, lines <-chan line) error {
+	batch := []line{first}
+	for size := first.size; len(batch) < maxStoredLines && size < maxStoredBytes && len(lines) > 0; {
+		next := <-lines
+		batch = append(batch, next)
+		size += next.size
+	}
+	return p.storeLines(ctx, c, batch)
+}
+
+// storeLines stores the lines in order.  The client repeats an append until it knows the outcome, and the
+// nodes apply it once.
+func (p *pipe) storeLines(ctx context.Context, c *events.Client, batch []line) error {
+	p.unconfirmed = span{batch[0].number, batch[len(batch)-1].number}
+	messages := make([]any, len(batch))
+	for i := range batch {
+		messages[i] = batch[i].message
+	}
+	wait, cancel := limited(ctx, p.timeout)
+	defer cancel()
+	err := p.store(wait, c, messages...)
+	if _, isUnsent := errors.AsType[*core.LocalError](err); isUnsent && len(batch) > 1 {
+		// The client has refused a line, and those before it must still arrive.
+		half := len(batch) / 2
+		if err := p.storeLines(ctx, c, batch[:half]); err != nil {
+			return err
+		}
+		return p.storeLines(ctx, c, batch[half:])
+	}
+	if err == nil {
+		p.unconfirmed = span{}
+	}
+	return err
+}
+
+// sendBatch sends a line, and those after it that are ready, to the present subscribers.
+func (p *pipe) sendBatch(ctx context.Context, c *events.Client, next line, lines <-chan line) error {
+	maxLines, maxBytes := maxLiveLines, maxLiveBytes
 	if p.timeout > 0 {
 		maxLines, maxBytes = maxLines/callsPerBatch, maxBytes/callsPerBatch
 	}
 	for count, size := 1, 0; ; count++ {
-		if refusal := p.send(ctx, c, next.text); refusal != nil {
+		if refusal := p.send(ctx, c, next.message); refusal != nil {
 			// The lines before the refused one must still arrive.
 			if err := p.flush(ctx, c); err != nil {
 				return err
@@ -126,10 +172,8 @@ func (p *pipe) publishBatch(ctx context.Context, c *events.Client, next line, li
 			p.unconfirmed = span{next.number, next.number}
 			return refusal
 		}
-		if !p.skips(next.text) {
-			p.unconfirmed = span{cmp.Or(p.unconfirmed.first, next.number), next.number}
-		}
-		size += len(next.text)
+		p.unconfirmed = span{cmp.Or(p.unconfirmed.first, next.number), next.number}
+		size += next.size
 		isFull := count == maxLines || size >= maxBytes
 		if isFull || len(lines) == 0 {
 			return p.flush(ctx, c)
@@ -138,24 +182,14 @@ func (p *pipe) publishBatch(ctx context.Context, c *events.Client, next line, li
 	}
 }
 
-// skips reports whether a line is blank.  With --string, such lines are messages too.
-func (p *pipe) skips(text string) bool { return !p.allText && strings.TrimSpace(text) == "" }
-
-// send begins to publish a line.
-func (p *pipe) send(ctx context.Context, c *events.Client, text string) error {
+// send begins to publish a live event.
+func (p *pipe) send(ctx context.Context, c *events.Client, message any) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	if p.skips(text) {
-		return nil
-	}
-	ctx, cancel := p.limited(ctx)
+	ctx, cancel := limited(ctx, p.timeout)
 	defer cancel()
-	if p.needsDurableTopic() {
-		defer p.appends.Add(1)
-		return p.messages(ctx, c, []string{text})
-	}
-	return c.PublishAsync(ctx, p.topic, p.value(text))
+	return c.PublishAsync(ctx, p.topic, message)
 }
 
 // flush waits for the outcome of the unconfirmed lines.  If that is unknown, it only warns, since a node
@@ -164,7 +198,7 @@ func (p *pipe) flush(ctx context.Context, c *events.Client) error {
 	if p.unconfirmed == (span{}) {
 		return nil
 	}
-	ctx, cancel := p.limited(ctx)
+	ctx, cancel := limited(ctx, p.timeout)
 	defer cancel()
 	err := c.Flush(ctx)
 	mayArrive := core.OutcomeOf(err) == core.CallUnknown && ctx.Err() == nil
@@ -187,23 +221,28 @@ func (p *pipe) warn(text string) {
 // reason returns the text of an error for a warning.
 func (p *pipe) reason(err error) string { return env.Printable(display.ErrorText(err.Error())) }
 
-// limited returns the context for one wait.
-func (p *pipe) limited(ctx context.Context) (context.Context, context.CancelFunc) {
-	if p.timeout <= 0 {
+// limited returns the context for one wait.  A timeout of zero or less means none.
+func limited(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
+	if timeout <= 0 {
 		return ctx, func() {}
 	}
-	return context.WithTimeout(ctx, p.timeout)
+	return context.WithTimeout(ctx, timeout)
 }
 
-// readLines reads in a goroutine of its own, since a read from a terminal cannot be interrupted.
-func readLines(ctx context.Context, in io.Reader) (lines <-chan line, failed <-chan error) {
+// readLines reads in a goroutine of its own, since a read from a terminal cannot be interrupted.  It skips
+// blank lines, except with --string.
+func (f *publication) readLines(ctx context.Context, in io.Reader) (lines <-chan line, failed <-chan error) {
 	out, end := make(chan line, readAheadLines), make(chan error, 1)
 	go func() {
 		defer close(out)
 		scanner := textfile.NewScanner(in, events.MaxEventBytes)
 		for number := 1; ctx.Err() == nil && scanner.Scan(); number++ {
+			text := scanner.Text()
+			if !f.allText && strings.TrimSpace(text) == "" {
+				continue
+			}
 			select {
-			case out <- line{number, scanner.Text()}:
+			case out <- line{number, len(text), f.value(text)}:
 			case <-ctx.Done():
 			}
 		}

@@ -13,7 +13,7 @@ func TestReadLinesCanceled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		_, failed := readLines(ctx, strings.NewReader("a\n"))
+		_, failed := new(publication).readLines(ctx, strings.NewReader("a\n"))
 		synctest.Wait()
 		if len(failed) == 0 || !errors.Is(<-failed, context.Canceled) {
 			t.Error("the reader has ended without reporting the cancellation")

@@ -19,9 +19,9 @@ import (
 const help = `events publishes events to topics, and prints the events that others publish.  Every node runs an event server, and an event published on one
 node reaches the subscribers on all nodes.
 
-By default, an event is delivered at most once, and only to clients that are subscribed at that moment.  "events create" makes a topic durable.
-A quorum of the nodes then has each event on disk before "pub" returns, and the event is delivered to each durable (named) subscription until it
-is acknowledged.  See docs/events.md.`
+"events create" makes a topic durable, and "pub" stores events in it.  A quorum of the nodes has each event on disk before "pub" returns, and
+the event is delivered to each durable (named) subscription until it is acknowledged.  "pub --live" needs no durable topic.  Its event is
+delivered at most once, and only to clients that are subscribed at that moment.  See docs/events.md.`
 
 // Command returns the command "events".
 func Command(e *env.Env) *cobra.Command {
