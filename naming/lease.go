@@ -129,13 +129,38 @@ func (l *Lease) context(parent context.Context) (ctx context.Context, cancel con
 
 // Revoke ends the lease and removes everything attached to it, also if ctx has already ended.
 func (l *Lease) Revoke(ctx context.Context) error {
+	_, err := l.revoke(ctx)
+	return err
+}
+
+// revoke is Revoke, and also reports whether the nodes still had the lease.
+func (l *Lease) revoke(ctx context.Context) (existed bool, err error) {
 	ctx, cancel := forCleanup(ctx)
 	defer cancel()
 	l.client.leases.remove(l)
 	if l.isKept {
 		l.client.memberships.forget(func(_ memberKey, m membership) bool { return m.lease == l })
 	}
-	return l.client.write(ctx, "revoke", nil, l.id)
+	err = l.client.write(ctx, "revoke", &existed, l.id)
+	return existed, err
+}
+
+// hasEnded reports whether the lease is lost or was revoked.  Unlike Left, it does not make a kept
+// lease depend on its TTL.
+func (l *Lease) hasEnded() bool {
+	r := l.client.leases
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.checkLocked(l)
+	return l.life.Err() != nil
+}
+
+// isWithinTTL reports whether the nodes cannot have let the lease expire yet.
+func (l *Lease) isWithinTTL() bool {
+	r := l.client.leases
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return l.until.sub(r.now()) > 0
 }
 
 // leaseArgs returns the optional last argument that attaches a lease to a call.  Without a lease it

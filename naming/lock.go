@@ -4,8 +4,10 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"math"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
@@ -42,6 +44,8 @@ type Lock struct {
 	lease *Lease
 	owned bool // the lease is for this lock alone
 
+	reportsLoss atomic.Bool // the lock is no election, and Unlock has not been called yet
+
 	// The fields below are used only with a shared lease.
 	claim    string              // distinguishes this call from others with the lease
 	requests *leaderwrite.Series // keeps a delayed request from claiming the lock after its release
@@ -60,6 +64,15 @@ const lockGrace = time.Second
 // Grant of this client.  So a program can stand for election again after each loss.  Locks have a
 // namespace of their own, and are not reentrant.
 func (c *Coordinator) Lock(ctx context.Context, name string, opts LockOptions) (*Lock, error) {
+	l, err := c.acquire(ctx, name, opts)
+	if err != nil {
+		return nil, err
+	}
+	l.reportsLoss.Store(opts.Value == "")
+	return l, nil
+}
+
+func (c *Coordinator) acquire(ctx context.Context, name string, opts LockOptions) (*Lock, error) {
 	until := time.Now().Add(opts.Wait)
 	if opts.Wait != 0 {
 		var cancel context.CancelFunc
@@ -191,11 +204,28 @@ func (l *Lock) Context(parent context.Context) (ctx context.Context, cancel cont
 // Unlock releases the lock, also if ctx has already ended.  If no node answers, a lock with a lease of
 // its own expires.  For one with [LockOptions].Lease, the client keeps trying in the background.  A
 // second Unlock never releases the lock of a later holder.
+//
+// If the lock had been lost, so that another program may have held it meanwhile, the error of the
+// first Unlock is [ErrLeaseEnded].  An election, which is a lock with a Value, does not report that.
 func (l *Lock) Unlock(ctx context.Context) error {
-	if l.owned {
-		return l.lease.Revoke(ctx)
+	reportsLoss := l.reportsLoss.Swap(false)
+	wasLost, err := l.unlock(ctx)
+	if wasLost && reportsLoss {
+		return errors.Join(fmt.Errorf("lock %q was lost before its release: %w", l.name, ErrLeaseEnded), err)
 	}
-	return l.unlockShared(ctx)
+	return err
+}
+
+func (l *Lock) unlock(ctx context.Context) (wasLost bool, err error) {
+	wasLost = l.lease.hasEnded()
+	if !l.owned {
+		return wasLost, l.unlockShared(ctx)
+	}
+	existed, err := l.lease.revoke(ctx)
+	// No renewal may have noticed yet that somebody has revoked the lease.  A late answer proves
+	// nothing, because the lease may have expired while the request was on its way.
+	wasRevoked := err == nil && !existed && l.lease.isWithinTTL()
+	return wasLost || wasRevoked, err
 }
 
 // LockInfo describes the holder of a lock.

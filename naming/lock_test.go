@@ -109,6 +109,51 @@ func TestLock(t *testing.T) {
 	}
 }
 
+// The first Unlock reports that the lock was lost, except in an election.
+func TestUnlockAfterLoss(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct {
+		value               string
+		isShared, isNoticed bool
+		want                error
+	}{
+		"noticed":      {isNoticed: true, want: ErrLeaseEnded},
+		"unnoticed":    {want: ErrLeaseEnded},
+		"shared lease": {isShared: true, isNoticed: true, want: ErrLeaseEnded},
+		"election":     {value: "a", isNoticed: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			store := newFakeStore()
+			c := newClient(t, ClientOptions{}, startNode(t, store).address)
+			opts := LockOptions{Value: test.value, TTL: time.Hour}
+			if test.isNoticed {
+				opts.TTL = 3 * time.Second
+			}
+			var err error
+			if test.isShared {
+				if opts.Lease, err = c.Grant(t.Context(), opts.TTL); err != nil {
+					t.Fatal(err)
+				}
+			}
+			l, err := c.Lock(t.Context(), "x", opts)
+			if err != nil {
+				t.Fatal(err)
+			}
+			store.Do(t, fsm.Command{Kind: fsm.KindEndLeases, Names: []string{l.lease.ID()}})
+			if test.isNoticed {
+				<-l.Lost()
+			}
+			if err := l.Unlock(t.Context()); !errors.Is(err, test.want) {
+				t.Errorf("first Unlock: got %v, want %v", err, test.want)
+			}
+			if err := l.Unlock(t.Context()); err != nil {
+				t.Errorf("second Unlock: %v", err)
+			}
+		})
+	}
+}
+
 // Several locks can share a lease, and one of them can be given back.
 func TestLocksShareALease(t *testing.T) {
 	t.Parallel()

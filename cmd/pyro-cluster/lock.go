@@ -25,6 +25,8 @@ import (
 // fenceVariable passes the lock's fencing token to the command.
 const fenceVariable = env.VariablePrefix + "FENCE"
 
+const lossHint = `no node could be reached for --ttl, somebody revoked the lease, or the cluster was restored: see "pyro-cluster ns holder"`
+
 func newLock(e *env.Env) *cobra.Command {
 	var opts naming.LockOptions
 	var wait time.Duration
@@ -58,9 +60,13 @@ The environment variable ` + fenceVariable + ` holds the fencing token, a number
 					return err
 				}
 				lost, err := runLocked(e, cmd, l, opts.TTL, args[1:], stops)
-				if lost {
-					return env.Fail(env.ExitFailed, errors.New("the lock was lost, and the command was stopped"), `no node could be reached for --ttl, somebody revoked the lease, or the cluster was restored: see "pyro-cluster ns holder"`)
+				switch {
+				case lost:
+					err = env.Fail(env.ExitFailed, errors.New("the lock was lost, and the command was stopped"), lossHint)
+				case err == nil && wasTakenAway(cmd.Context(), c, args[0], l):
+					err = env.Fail(env.ExitFailed, errors.New("the lock was lost before the command ended"), lossHint)
 				}
+				unlock(e, cmd, l, lost)
 				return err
 			})
 		},
@@ -103,6 +109,7 @@ the command exits on its own, in which case it returns the command's exit code. 
 					}
 					pause.Reset()
 					lost, err := runLocked(e, cmd, l, opts.TTL, args[1:], stops)
+					unlock(e, cmd, l, lost)
 					if !lost {
 						return err
 					}
@@ -181,16 +188,30 @@ var errStopped = errors.New("told to stop")
 // Without a release the lock's lease expires.
 const unlockTimeout = 3 * time.Second
 
-// runLocked runs a command, and releases the lock when all its processes are gone.  It returns true if
-// the command was stopped because the lock was lost.
+// unlock releases the lock, and warns if that fails for one that was not lost.
+func unlock(e *env.Env, cmd *cobra.Command, l *naming.Lock, lost bool) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(cmd.Context()), unlockTimeout)
+	defer cancel()
+	if err := l.Unlock(ctx); err != nil && !lost {
+		e.Log.Warn("cannot release the lock; it stays held until its TTL expires", slog.Any("error", err))
+	}
+}
+
+// wasTakenAway reports whether the nodes say that l is no longer held, although it cannot have expired.
+// A renewal notices a revoked lease only after up to a third of the TTL.
+func wasTakenAway(ctx context.Context, c *naming.Client, name string, l *naming.Lock) bool {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(l.Left(), holderTimeout))
+	defer cancel()
+	holder, held, err := c.Holder(ctx, name)
+	return err == nil && (!held || holder.Fence != l.Fence)
+}
+
+// holderTimeout bounds the question of wasTakenAway, which delays the exit during an outage.
+const holderTimeout = time.Second
+
+// runLocked runs a command until all its processes are gone.  It returns true if the command was stopped
+// because the lock was lost.
 func runLocked(e *env.Env, cmd *cobra.Command, l *naming.Lock, ttl time.Duration, args []string, stops <-chan os.Signal) (lost bool, err error) {
-	defer func() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(cmd.Context()), unlockTimeout)
-		defer cancel()
-		if err := l.Unlock(ctx); err != nil && !lost {
-			e.Log.Warn("cannot release the lock; it stays held until its TTL expires", slog.Any("error", err))
-		}
-	}()
 	if cmd.Context().Err() != nil {
 		return false, errStopped
 	}

@@ -3,7 +3,9 @@
 package main
 
 import (
+	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -84,6 +86,18 @@ func TestLostLock(t *testing.T) {
 	elected.line("runs")
 	if r := elected.stop(); r.code != 128+int(syscall.SIGTERM) {
 		t.Errorf("elect: got %+v, want exit %d", r, 128+int(syscall.SIGTERM))
+	}
+
+	// This command succeeds before a renewal has noticed the loss.
+	gate := filepath.Join(t.TempDir(), "gate")
+	unaware := start(t, "lock", "z", "--ttl", "1h", "--ns", ns, "--", "sh", "-c", `echo runs; until [ -e "$0" ]; do sleep 0.1; done`, gate)
+	unaware.line("runs")
+	revoke("z")
+	if err := os.WriteFile(gate, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if r := unaware.wait(); r.code != env.ExitFailed || !strings.Contains(r.stderr, "the lock was lost") {
+		t.Errorf("lock after an unnoticed loss: got %+v, want exit %d, and why", r, env.ExitFailed)
 	}
 }
 

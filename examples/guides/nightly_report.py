@@ -1,6 +1,5 @@
 """Writes a report, on one machine at a time. Start it twice: python nightly_report.py"""
 
-import sys
 import time
 
 import pyro_cluster as pc
@@ -12,5 +11,5 @@ with pc.connect() as cluster:
         for page in 1, 2, 3:
             time.sleep(1)  # stands for the real work
             if not lock.held:
-                sys.exit("the lock is lost")
+                break  # the end of the block raises pc.LockLost
             print("wrote page", page, flush=True)

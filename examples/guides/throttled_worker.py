@@ -1,5 +1,6 @@
 """Begins at most two jobs a second, however many workers run."""
 
+import contextlib
 import time
 
 import pyro_cluster as pc
@@ -10,7 +11,7 @@ cluster = pc.connect(lazy=True)
 
 
 def send(job: pc.Event) -> None:
-    with cluster.lock("mails-rate", ttl=5):
+    with contextlib.suppress(pc.LockLost), cluster.lock("mails-rate", ttl=5):  # a loss need not cost an attempt
         time.sleep(1 / JOBS_PER_SECOND)
     print(f"sending to {job.data}", flush=True)  # stands for the real work
 

@@ -12,8 +12,8 @@ clients find the servers by name. Programs import the package as `pc`.
 - **Keep state:** `serve(..., replicated=True)` makes the state survive its servers. `atomic` makes calls transactions,
   and a `Table` holds many records.
 - **Coordinate programs:** `Cluster.lock` and `Cluster.elect` return a `Lock`, and `Cluster.lease` a `Lease`.
-- **Send events and jobs:** `Cluster.publish` sends them, and `Cluster.subscribe` returns a `Stream` of `Event`.
-  `work` runs a function for each job.
+- **Send events and jobs:** `Cluster.publish` stores an event, and `Cluster.broadcast` sends one to the present
+  subscribers. `Cluster.subscribe` returns a `Stream` of `Event`, and `work` runs a function for each job.
 
 `pyro_cluster.aio` has the same for asyncio, `pyro_cluster.testing` starts a cluster for tests, `pyro_cluster.load`
 declares load tests, and `pyro_cluster.otel` adds tracing. The manual begins with `docs/tutorial.md`.
@@ -40,6 +40,7 @@ from ._contract import idempotent, read_only
 from ._errors import (
     CommunicationError,
     InvalidArgument,
+    LockLost,
     MessageTooLargeError,
     NamingError,
     NotExecuted,
@@ -79,6 +80,7 @@ __all__ = [
     "Invocation",
     "Lease",
     "Lock",
+    "LockLost",
     "Member",
     "MessageTooLargeError",
     "NamingError",

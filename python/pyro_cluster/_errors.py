@@ -13,11 +13,12 @@ PyroError
     NamingError                   A name is unknown or taken, or a lease has ended.
     SecurityError                 Credentials or a dangerous class were refused.
     RemoteError                   The method raised a class that this process has not imported.
+    LockLost                      A lock was lost while its with block ran.
 ```
 
-`NotExecuted`, `OutcomeUnknown` and `RemoteError` belong to this package. The others are the classes of Pyro5, so code
-that catches those keeps working. The ACL raises the built-in `PermissionError`, and locks and streams raise the
-built-in `TimeoutError`. A typed call refuses an argument with `InvalidArgument`, which is a `TypeError`.
+`NotExecuted`, `OutcomeUnknown`, `RemoteError` and `LockLost` belong to this package. The others are the classes of
+Pyro5, so code that catches those keeps working. The ACL raises the built-in `PermissionError`, and locks and streams
+raise the built-in `TimeoutError`. A typed call refuses an argument with `InvalidArgument`, which is a `TypeError`.
 `docs/retries.md` shows how to handle each outcome.
 """
 
@@ -194,6 +195,24 @@ class RemoteError(PyroError):
 
     def __str__(self) -> str:
         return f"{self.args[0]}: {', '.join(map(str, self.args[1:]))}" if self.args else ""
+
+
+@public_name
+class LockLost(PyroError):
+    """A lock was lost while its `with` block ran, so another program may have held it at the same time.
+
+    The end of the block raises this, unless another exception is under way. So the block has run, and its effects
+    remain. An election does not raise it. `docs/locks.md#when-the-holder-dies` is the guide.
+
+    Example:
+        ```python
+        try:
+            with cluster.lock("import"):
+                import_rows()
+        except pc.LockLost:
+            check_for_duplicates()
+        ```
+    """
 
 
 @public_name

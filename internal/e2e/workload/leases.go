@@ -232,8 +232,10 @@ func (c *lessee) do(ctx context.Context, t *testing.T, in leaseRequest) response
 	case lookupKept:
 		return do(ctx, t, c.ns, request{action: lookup, name: name, port: in.port})
 	case tryLock:
+		// With a Value, Unlock gives only the answer of the nodes, and does not report a loss.
+		opts := naming.LockOptions{Lease: c.lease, Wait: -1, Value: "lessee"}
 		var lock *naming.Lock
-		if lock, err = c.ns.Lock(ctx, fmt.Sprint("chaos.room.", in.room), naming.LockOptions{Lease: c.lease, Wait: -1}); err == nil {
+		if lock, err = c.ns.Lock(ctx, fmt.Sprint("chaos.room.", in.room), opts); err == nil {
 			c.lock = lock
 			c.locked.Add(1)
 			return response{fence: lock.Fence}

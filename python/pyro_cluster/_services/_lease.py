@@ -87,13 +87,13 @@ class Renewer:
         self._expiry.start(self._expire, on_abort=self.close)
         self._replan()
 
-    async def revoke(self, grant: Grant, timeout: float) -> bool:
+    async def revoke(self, grant: Grant, timeout: float) -> bool | None:
+        """End a lease. Return whether the nodes still had it, or None if none has answered."""
         try:
-            await self.client.write("revoke", grant.id, timeout=timeout)
+            return bool(await self.client.write("revoke", grant.id, timeout=timeout))
         except CommunicationError as error:
             log.info("lease %s was not revoked: %s", grant.id, error)
-            return False
-        return True
+            return None
 
     def revoke_later(self, grant: Grant) -> None:
         """Revoke a lease in the background, where the caller's timeout and cancellation do not reach."""
@@ -250,22 +250,28 @@ class BaseLease(Generic[E]):
         self._owned = True
         grant.renewer.add(grant)
 
-    async def _close(self, timeout: float | None = None) -> None:
+    async def _close(self, timeout: float | None = None) -> bool:
+        """End the lease if this process owns it, and report whether it had been lost."""
         notice_fork()
         if not self._owned:
-            return
+            return False
         self._owned = False
         renewer = self._grant.renewer
-        renewer.remove(self._grant)
+        was_alive = renewer.remove(self._grant) and self._grant.time_left() > 0
         if timeout is None:
             timeout = min(self.ttl, renewer.client.timeout)
-        revoked = False
+        existed = None
         try:
-            revoked = timeout > 0 and await renewer.revoke(self._grant, timeout)
+            if timeout > 0:
+                existed = await renewer.revoke(self._grant, timeout)
         finally:
-            if not revoked:
+            if existed is None:
                 renewer.revoke_later(self._grant)
             renewer.end_if_idle()
+        # No renewal may have noticed yet that somebody has revoked the lease. A late answer proves nothing, because the
+        # lease may have expired while the request was on its way.
+        was_revoked = existed is False and self._grant.time_left() > 0
+        return was_revoked or not was_alive
 
     def __repr__(self) -> str:
         return f"<{type(self).__name__} {self.id}, {self.time_left():.1f} s left>"

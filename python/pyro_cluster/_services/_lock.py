@@ -13,7 +13,7 @@ from Pyro5.errors import CommunicationError, NamingError
 
 from .._client._core import Client
 from .._codec._codes import Code, code_of
-from .._errors import Closed, NotExecuted, shown_as
+from .._errors import Closed, LockLost, NotExecuted, shown_as
 from .._io._process import notice_fork, reset_after_fork
 from .._io._runtime import deadline_after, log, run
 from .._io._semaphore import Semaphore
@@ -200,16 +200,26 @@ class BaseLock(Generic[E]):
                 break
         return None
 
-    async def _release(self) -> None:
+    async def _release(self) -> bool:
+        """Give the lock back, and report whether it had been lost."""
         ticket, self._ticket = self._ticket, None
         if ticket is None:
             raise RuntimeError(f"lock {self.name!r} is not acquired")
         lease = self._acquisition()[0]
-        if lease._owned:  # a forked child leaves its parent's lock alone
-            try:
-                await lease._close()
-            finally:
-                self._turn.release(ticket)
+        if not lease._owned:  # a forked child leaves its parent's lock alone
+            return False
+        try:
+            return await lease._close()
+        finally:
+            self._turn.release(ticket)
+
+    async def _exit(self, *, has_failed: bool) -> None:
+        was_lost = await self._release()
+        if was_lost and not has_failed and not self._is_election:
+            raise LockLost(
+                f"lock {self.name!r} was lost before its block ended, so another program may have held it meanwhile: "
+                "check what the block has done, and choose a ttl that is longer than the pauses of this program"
+            )
 
     def __repr__(self) -> str:
         return f"<{type(self).__name__} {self.name!r}, {'held' if self.held else 'not held'}>"
@@ -222,8 +232,9 @@ class Lock(BaseLock[threading.Event]):
     threads can share it, and it is not reentrant. A `with` statement waits for the lock, and raises `TimeoutError` if
     the lock's timeout passes. Otherwise it raises what `acquire` does.
 
-    **A lost lock raises nothing.** If this process cannot renew the lock within its TTL, another gets it while your
-    block keeps running. In long work, check `held` or wait for `lost`. To protect a storage, send `fence` with each
+    **A loss does not interrupt your block.** If this process cannot renew the lock within its TTL, another gets it
+    while the block keeps running. The end of the block then raises `LockLost`, except in an election or if another
+    exception is under way. In long work, check `held` or wait for `lost`. To protect a storage, send `fence` with each
     write. `docs/locks.md` is the guide.
 
     Attributes:
@@ -234,7 +245,7 @@ class Lock(BaseLock[threading.Event]):
         with cluster.lock("nightly-report", timeout=60) as lock:
             for page in pages:
                 if not lock.held:
-                    raise RuntimeError("the lock was lost")
+                    break  # the end of the block raises LockLost
                 write_page(page, fence=lock.fence)
         ```
     """
@@ -262,7 +273,8 @@ class Lock(BaseLock[threading.Event]):
     def release(self) -> None:
         """Give the lock back.
 
-        This raises nothing if the lock was lost meanwhile. If no node answers, the lock expires after its TTL instead.
+        Unlike the end of a block, this raises nothing if the lock was lost meanwhile, so check `held` first. If no node
+        answers, the lock expires after its TTL instead.
 
         Raises:
             RuntimeError: The lock was not acquired, or was released already.
@@ -285,8 +297,8 @@ class Lock(BaseLock[threading.Event]):
         run(self._enter())
         return self
 
-    def __exit__(self, *exc_info: object) -> None:
-        self.release()
+    def __exit__(self, kind: type[BaseException] | None = None, *_: object) -> None:
+        run(self._exit(has_failed=kind is not None))
 
 
 class AsyncLock(BaseLock[asyncio.Event]):
@@ -296,7 +308,8 @@ class AsyncLock(BaseLock[asyncio.Event]):
     it, and it is not reentrant. A cancelled wait leaves the queue. `async with` waits for the lock, and raises
     `TimeoutError` if the lock's timeout passes. Otherwise it raises what `acquire` does.
 
-    **A lost lock raises nothing.** In long work, check `held` or wait for `lost`. To protect a storage, send `fence`
+    **A loss does not interrupt your block.** The end of the block raises `LockLost`, except in an election or if
+    another exception is under way. In long work, check `held` or wait for `lost`. To protect a storage, send `fence`
     with each write. A task renews the lock, so blocking the event loop for most of the TTL loses it.
 
     Attributes:
@@ -307,7 +320,7 @@ class AsyncLock(BaseLock[asyncio.Event]):
         async with cluster.lock("nightly-report", timeout=60) as lock:
             for page in pages:
                 if not lock.held:
-                    raise RuntimeError("the lock was lost")
+                    break  # the end of the block raises LockLost
                 await write_page(page, fence=lock.fence)
         ```
     """
@@ -333,7 +346,8 @@ class AsyncLock(BaseLock[asyncio.Event]):
     async def release(self) -> None:
         """Give the lock back.
 
-        This raises nothing if the lock was lost meanwhile. If no node answers, the lock expires after its TTL instead.
+        Unlike the end of a block, this raises nothing if the lock was lost meanwhile, so check `held` first. If no node
+        answers, the lock expires after its TTL instead.
 
         Raises:
             RuntimeError: The lock was not acquired, or was released already.
@@ -356,5 +370,5 @@ class AsyncLock(BaseLock[asyncio.Event]):
         await self._enter()
         return self
 
-    async def __aexit__(self, *exc_info: object) -> None:
-        await self.release()
+    async def __aexit__(self, kind: type[BaseException] | None = None, *_: object) -> None:
+        await self._exit(has_failed=kind is not None)

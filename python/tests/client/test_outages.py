@@ -128,7 +128,7 @@ def check_outage(outage):
 
 def test_a_lock_is_lost_when_the_machine_has_slept(cluster, monkeypatch):
     awake = _lease._now
-    with cluster.lock(f"outages.sleep.{id(cluster)}", ttl=3600) as lock:
+    with pytest.raises(pc.LockLost), cluster.lock(f"outages.sleep.{id(cluster)}", ttl=3600) as lock:
         monkeypatch.setattr(_lease, "_now", lambda: awake() + 3600)
         assert not lock.held
         wait_until(lock.lost.is_set)
