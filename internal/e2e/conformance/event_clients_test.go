@@ -21,6 +21,9 @@ const (
 	maxAttempts = 2
 )
 
+// probeEvent shows which node a publisher has chosen.  It is sent before the topic is durable.
+const probeEvent = "probe"
+
 // eventClient publishes or subscribes to the topic of a cell.
 type eventClient interface {
 	publish(label string, size int) error
@@ -73,15 +76,23 @@ func (p pythonEventClient) do(method string, args ...any) error {
 	return err
 }
 
-func (p pythonEventClient) publish(label string, size int) error { return p.do("publish", label, size) }
-func (p pythonEventClient) subscribe() error                     { return p.do("subscribe") }
-func (p pythonEventClient) unsubscribe() error                   { return p.do("unsubscribe") }
+func (p pythonEventClient) publish(label string, size int) error {
+	if p.cell.isDurable() && label != probeEvent {
+		return p.do("publish", label, size)
+	}
+	return p.do("broadcast", label, size)
+}
+
+func (p pythonEventClient) subscribe() error   { return p.do("subscribe") }
+func (p pythonEventClient) unsubscribe() error { return p.do("unsubscribe") }
 
 // stockEventClient subscribes with a callback.
 type stockEventClient struct {
 	pythonEventClient
 	listener string // the URI of the callback, once it listens
 }
+
+func (s *stockEventClient) publish(label string, size int) error { return s.do("publish", label, size) }
 
 func (s *stockEventClient) subscribe() error {
 	if s.listener == "" {

@@ -226,7 +226,7 @@ func (c *cell) connect(t *testing.T) bool {
 		}
 		return true
 	}
-	must(t, c.client.publish("probe", 0))
+	must(t, c.client.publish(probeEvent, 0))
 	if c.listing(t, c.bed.near).Published == 0 {
 		return false
 	}

@@ -167,7 +167,7 @@ class Cluster:
         async with await pc.aio.connect() as cluster:
             shop = cluster.proxy("shop")
             async with cluster.lock("nightly-report"):
-                await cluster.publish("reports", await shop.report())
+                await cluster.broadcast("reports", await shop.report())
         ```
     """
 
@@ -484,27 +484,28 @@ class Cluster:
     async def publish(
         self, topic: str, data: object, *, id: str = "", key: str = "", type: object = None, delay: float | None = None
     ) -> bool:
-        """Publish an event. One call never publishes it twice.
+        """Store an event in a durable topic, or raise. One call never stores it twice.
 
-        On a durable topic, this returns when a quorum of the nodes has the event on disk. With `id` or `key`, a topic
-        that is not durable becomes so, and keeps all its events.
+        This returns when a quorum of the nodes has the event on disk. Consumer groups then get it, and so do the
+        present subscribers. The topic must exist: see `create_topic`. For an event that need not be stored, use
+        `broadcast`. `docs/events.md` is the guide.
 
         Args:
-            topic: The name of the topic, of 1 to 255 bytes.
-            data: The message. Encoded, it may have 128 KiB, or 1 MiB on a durable topic.
+            topic: The name of a durable topic.
+            data: The message. Encoded, it may have 1 MiB. Only consumer groups get one of over 128 KiB.
             id: A unique id of at most 255 bytes, by which the topic ignores duplicates. By default the event has none.
             key: A text of at most 255 bytes that says what the event is about. By default the event has none.
             type: A type hint that `data` must match. By default the data must be plain.
-            delay: Seconds from the commit until consumer groups get the event, which needs a durable topic. Ordinary
-                subscribers get it at once. By default there is no delay.
+            delay: Seconds from the commit until consumer groups get the event. Ordinary subscribers get it at once. By
+                default there is no delay.
 
         Returns:
             False if the topic has ignored the event because it knew the `id`, and otherwise True.
 
         Raises:
             TypeError: `topic`, `id` or `key` is not a string, `delay` is no number, or `data` does not match `type`.
-            ValueError: A name or the data is too long, or `delay` is negative, exceeds the topic's retention or lacks a
-                durable topic.
+            ValueError: There is no such durable topic, a name or the data is too long, or `delay` is negative or
+                exceeds the topic's retention.
             SerializeError: The data cannot be encoded in a form that subscribers can read.
             PermissionError: The ACL does not let this client publish to the topic.
             NotExecuted: The event was not published, because the nodes are unreachable, are overloaded, or have no
@@ -517,6 +518,33 @@ class Cluster:
             ```
         """
         return await self._publisher.publish(topic, data, id, key, type, delay)
+
+    async def broadcast(self, topic: str, data: object, *, type: object = None) -> None:
+        """Send an event to the present subscribers of a topic. One call never sends it twice.
+
+        The topic need not be created, and it is no error if nobody subscribes to it. This works without a quorum,
+        unless the node knows the topic as durable: it then stores the event too. Use `publish` for an event that must
+        be stored. `docs/events.md` is the guide.
+
+        Args:
+            topic: The name of the topic, of 1 to 255 bytes.
+            data: The message. Encoded, it may have 128 KiB.
+            type: A type hint that `data` must match, as in `publish`. By default it must be plain data.
+
+        Raises:
+            TypeError: `topic` is not a string, or `data` does not match `type`.
+            ValueError: The name of the topic is invalid, or the data is too long.
+            SerializeError: The data cannot be encoded in a form that subscribers can read.
+            PermissionError: The ACL does not let this client publish to the topic.
+            NotExecuted: Nobody got the event, because the nodes are unreachable or overloaded.
+            OutcomeUnknown: Subscribers may have got the event.
+
+        Example:
+            ```python
+            await cluster.broadcast("prices.tea.eur", {"cents": 350})
+            ```
+        """
+        await self._publisher.broadcast(topic, data, type)
 
     @overload
     def subscribe(
@@ -563,7 +591,7 @@ class Cluster:
 
         Args:
             topics: A topic or a list of topics, which may have the wildcards `*` and `>`. A consumer group has exactly
-                one topic, which becomes durable if it is not.
+                one durable topic. If that does not exist yet, the stream logs a warning and waits for it.
             durable: The name of the consumer group. By default the subscription is an ordinary one.
             start: Where a new consumer group begins. That is `"first"`, which is the default, `"new"`, or an offset
                 from 1.
@@ -615,7 +643,8 @@ class Cluster:
     def lock(self, name: str, *, ttl: float = DEFAULT_TTL, timeout: float | None = None) -> AsyncLock:
         """Make a cluster-wide lock, to use in `async with`.
 
-        A lock that is lost raises nothing: `AsyncLock` shows how to notice that, and lists what acquiring raises.
+        If the lock is lost, the end of the block raises `LockLost`. `AsyncLock` shows how to notice a loss sooner, and
+        lists what acquiring raises.
 
         Args:
             name: The name of the lock. These names are separate from those of objects.

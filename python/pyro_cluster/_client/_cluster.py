@@ -113,7 +113,7 @@ class Cluster:
         with pc.connect() as cluster:
             shop = cluster.proxy("shop")
             with cluster.lock("nightly-report"):
-                cluster.publish("reports", shop.report())
+                cluster.broadcast("reports", shop.report())
         ```
     """
 
@@ -407,31 +407,31 @@ class Cluster:
     def publish(
         self, topic: str, data: object, *, id: str = "", key: str = "", type: object = None, delay: float | None = None
     ) -> bool:
-        """Publish an event. One call never publishes it twice.
+        """Store an event in a durable topic, or raise. One call never stores it twice.
 
-        On an ordinary topic, only the current subscribers get the event. On a durable topic, this returns when a quorum
-        of the nodes has the event on disk. With `id` or `key`, a topic that is not durable becomes so and keeps all its
-        events, so call `create_topic` first in production. `docs/events.md` is the guide.
+        This returns when a quorum of the nodes has the event on disk. Consumer groups then get it, and so do the
+        present subscribers. The topic must exist: see `create_topic`. For an event that need not be stored, use
+        `broadcast`. `docs/events.md` is the guide.
 
         Args:
-            topic: The name of the topic, of 1 to 255 bytes.
-            data: The message. Encoded, it may have 128 KiB, or 1 MiB on a durable topic.
+            topic: The name of a durable topic.
+            data: The message. Encoded, it may have 1 MiB. Only consumer groups get one of over 128 KiB.
             id: A unique id of at most 255 bytes. The topic ignores an event whose id it has seen. By default the event
                 has none, so each call publishes a new event.
             key: A text of at most 255 bytes that says what the event is about, such as the number of an order. By
                 default the event has none.
             type: A type hint that `data` must match. The data is then sent as the argument of a `typed` method would
                 be. By default it must be plain data.
-            delay: Seconds from the commit until consumer groups get the event, which needs a durable topic. Ordinary
-                subscribers get it at once. By default there is no delay.
+            delay: Seconds from the commit until consumer groups get the event. Ordinary subscribers get it at once. By
+                default there is no delay.
 
         Returns:
             False if the topic has ignored the event because it knew the `id`, and otherwise True.
 
         Raises:
             TypeError: `topic`, `id` or `key` is not a string, `delay` is no number, or `data` does not match `type`.
-            ValueError: A name or the data is too long, or `delay` is negative, exceeds the topic's retention or lacks a
-                durable topic.
+            ValueError: There is no such durable topic, a name or the data is too long, or `delay` is negative or
+                exceeds the topic's retention.
             SerializeError: The data cannot be encoded in a form that subscribers can read.
             PermissionError: The ACL does not let this client publish to the topic.
             NotExecuted: The event was not published, because the nodes are unreachable, are overloaded, or have no
@@ -444,6 +444,33 @@ class Cluster:
             ```
         """
         return run(self._publisher.publish(topic, data, id, key, type, delay))
+
+    def broadcast(self, topic: str, data: object, *, type: object = None) -> None:
+        """Send an event to the present subscribers of a topic. One call never sends it twice.
+
+        The topic need not be created, and it is no error if nobody subscribes to it. This works without a quorum,
+        unless the node knows the topic as durable: it then stores the event too. Use `publish` for an event that must
+        be stored. `docs/events.md` is the guide.
+
+        Args:
+            topic: The name of the topic, of 1 to 255 bytes.
+            data: The message. Encoded, it may have 128 KiB.
+            type: A type hint that `data` must match, as in `publish`. By default it must be plain data.
+
+        Raises:
+            TypeError: `topic` is not a string, or `data` does not match `type`.
+            ValueError: The name of the topic is invalid, or the data is too long.
+            SerializeError: The data cannot be encoded in a form that subscribers can read.
+            PermissionError: The ACL does not let this client publish to the topic.
+            NotExecuted: Nobody got the event, because the nodes are unreachable or overloaded.
+            OutcomeUnknown: Subscribers may have got the event.
+
+        Example:
+            ```python
+            cluster.broadcast("prices.tea.eur", {"cents": 350})
+            ```
+        """
+        run(self._publisher.broadcast(topic, data, type))
 
     @overload
     def subscribe(
@@ -487,8 +514,8 @@ class Cluster:
         An ordinary subscription gets the events that are published from now on, each at most once.
 
         With `durable`, the workers of a consumer group share the events of one durable topic. Each event comes again
-        until a worker acknowledges it, as `Event` shows. A topic that is not durable becomes so, and keeps all its
-        events. `docs/events.md` and `docs/jobs.md` are the guides.
+        until a worker acknowledges it, as `Event` shows. If the durable topic does not exist yet, this logs a
+        warning and returns, and the stream waits for the topic. `docs/events.md` and `docs/jobs.md` are the guides.
 
         Args:
             topics: A topic or a list of topics. `*` matches one part between dots, and a final `>` matches one or more.
@@ -555,7 +582,8 @@ class Cluster:
         """Make a cluster-wide lock, to use in a `with` block.
 
         This method neither acquires the lock nor talks to the nodes. Waiters get the lock in the order in which they
-        asked. A lock that is lost raises nothing: `Lock` shows how to notice that, and lists what acquiring raises.
+        asked. If the lock is lost, the end of the block raises `LockLost`. `Lock` shows how to notice a loss sooner, and
+        lists what acquiring raises.
 
         Args:
             name: The name of the lock. These names are separate from those of objects.

@@ -41,7 +41,7 @@ def work(
     `Cluster.subscribe`. `docs/jobs.md` is the guide.
 
     Args:
-        topic: The topic of the jobs. One that is not durable becomes so, and keeps all its events.
+        topic: The durable topic of the jobs. If it does not exist yet, the worker logs a warning and waits for it.
         function: Takes the job. A plain function gets an `Event`, in one of the worker's threads. An `async` function
             gets an `AsyncEvent`, on the worker's event loop.
         durable: The name of the consumer group. Workers with the same name share the jobs.

@@ -19,14 +19,14 @@ from typing import Protocol, TypeVar, cast
 from Pyro5.errors import CommunicationError
 
 from .._client._core import Client
-from .._codec._event_wire import Reader, Refusal, holds, offsets_in, ranges, read_record
+from .._codec._event_wire import Reader, holds, offsets_in, ranges, read_record
 from .._errors import NotExecuted
 from .._io._periodic import Periodic
 from .._io._runtime import Event, log
 from ._job import End, Job
 from ._outcome import Outcome, Owed
-from ._publish import create_on_first_use
-from ._subscriber import REPLY_TIMEOUT, Subscriber
+from ._subscriber import REPLY_TIMEOUT
+from ._topic_waiter import LOOK_INTERVAL, TopicWaiter
 
 
 class HasJob(Protocol):
@@ -52,14 +52,14 @@ def job_of(event: HasJob) -> Job:
     return cast(Job, event._job)
 
 
-class JobHolder(Subscriber[V]):
+class JobHolder(TopicWaiter[V]):
     """Fetches jobs from the leader, claims and extends them there, and follows it through elections."""
 
     def __init__(
         self, client: Client, kind: Callable[..., V], topic: str, group: str, options: dict[str, float]
     ) -> None:
-        super().__init__(client, kind, f"{topic} as {group}")
-        self._topic, self._group, self._options = topic, group, options
+        super().__init__(client, kind, topic, group)
+        self._group, self._options = group, options
         self._ack_wait = options["ack_wait"]
         self._jobs: dict[int, Job] = {}  # prefetched and running jobs, by offset
         self._received: set[int] = set()  # offsets of taken jobs whose receipts are not sent yet
@@ -230,7 +230,7 @@ class JobHolder(Subscriber[V]):
         options = {
             **self._options,
             "ack_wait": self._ack_wait + _ACK_WAIT_MARGIN,
-            "again": self.opened,
+            "again": self._has_joined(),
             "left": self._key,
             "receipts": True,
             "attempts": True,
@@ -239,13 +239,9 @@ class JobHolder(Subscriber[V]):
             "letters": True,
             "worker": f"{socket.gethostname()}, pid {os.getpid()}",
         }
-        try:
-            answer = await self._call("open_subscription", self._topic, self._group, options, ranges(jobs))
-        except ValueError as error:
-            if self.opened or not Refusal.UNKNOWN_TOPIC.explains(error):
-                raise  # a running worker must not undo the removal of its topic
-            await create_on_first_use(self.client, self._topic)
-            return ""
+        if self._awaits_topic and not options["from"]:
+            options["from"] = 1  # With start="new", all events of a topic that is younger than the subscription count.
+        answer = await self._call("open_subscription", self._topic, self._group, options, ranges(jobs))
         if not answer.get("key"):
             return str(answer.get("leader") or "")
         self._key = answer["key"]
@@ -334,6 +330,9 @@ class JobHolder(Subscriber[V]):
     async def _poll(self, wait: float, timeout: float) -> None:
         if self._connection is None:
             await self._connect(timeout)
+        if self._awaits_topic:
+            await self.client.runtime.sleep(min(wait, LOOK_INTERVAL))
+            return
         asked = time.monotonic()  # The reply may wait in the socket for as long as this process is frozen.
         if self.has_jobs():  # the poll stands in for the claims of other threads or tasks
             answer = await self._next(1, min(wait, _CLAIM_INTERVAL), _CLAIM_TIMEOUT)

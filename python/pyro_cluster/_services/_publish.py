@@ -23,7 +23,7 @@ from .._codec._hints import Hint
 from .._codec._shapes._shape import Role
 from .._errors import NoRoom, NotExecuted, OutcomeUnknown
 from .._io._process import PerProcess, notice_fork
-from .._io._runtime import check_seconds, log, time_left
+from .._io._runtime import check_seconds, time_left
 
 T = TypeVar("T")
 
@@ -44,7 +44,7 @@ def check_delay(delay: float) -> float:
 
 
 def encode_event(topic: str, data: object, id: str, key: str, hint: object) -> tuple[bytes, bytes]:
-    """Check the arguments of ``publish``. Return the id of the serializer, as one byte, and the encoded data."""
+    """Check the arguments of an event. Return the id of the serializer, as one byte, and the encoded data."""
     for what, text in (("topic", topic), ("id", id), ("key", key)):
         if not isinstance(text, str):
             raise TypeError(f"{what} must be a string, got {text!r}")
@@ -75,18 +75,6 @@ async def _in_slot(slots: Slots, topic: str, deadline: float, send: Callable[[],
         return result
 
 
-async def create_on_first_use(client: Client, topic: str, timeout: float | None = None) -> None:
-    """Create a topic that a node has just reported as unknown, unless another program was faster."""
-    try:
-        is_new = await client.write("ensure_topic", topic, obj=EVENT_SERVICE, timeout=timeout, attempt=3)
-    except PermissionError as error:
-        # The refusal alone would invite a wider rule than the program needs.
-        error.args = (f"{error}: the topic {topic!r} does not exist: create it with 'pyro-cluster events create'",)
-        raise
-    if is_new:
-        log.warning("created the durable topic %r, which keeps all events: create_topic sets its retention", topic)
-
-
 async def create_topic(
     client: Client,
     topic: str,
@@ -107,9 +95,10 @@ async def create_topic(
 
 
 class Publisher:
-    """Numbers events, so that subscribers get them in order and a durable topic takes each once.
+    """Stores events in durable topics, and broadcasts live ones.
 
-    The nodes expect a publisher id to have one call in flight, so concurrent calls borrow different ids.
+    It numbers the broadcasts, so that subscribers get them in order and a durable topic takes each once. The nodes
+    expect a publisher id to have one call in flight, so concurrent calls borrow different ids.
     """
 
     _slots = PerProcess(lambda self: Slots(self._client.runtime, _MAX_IN_FLIGHT))
@@ -121,28 +110,36 @@ class Publisher:
         self._client = client
 
     async def publish(self, topic: str, data: object, id: str, key: str, hint: object, delay: float | None) -> bool:
-        """Publish an event, and report whether it was new."""
+        """Store an event, and report whether it was new."""
         notice_fork()
         codec, message = encode_event(topic, data, id, key, hint)
+        topic = str.__str__(topic)  # The member of a (str, Enum) stands for its value.
+        seconds = 0.0 if delay is None else check_delay(delay)
         deadline = time.monotonic() + self._client.timeout
-        is_for_any_topic = not id and not key and delay is None and len(message) <= _MAX_LIVE_BYTES
-        if is_for_any_topic:
-            event = sized(topic.encode()) + codec + sized(message)
-            await _in_slot(self._slots, topic, deadline, lambda: self._number_and_submit(event, deadline))
-            return True
-
         event = sized(id.encode()) + sized(key.encode()) + sized(codec + message)
-        store = partial(self._store, topic, event, bool(id), 0.0 if delay is None else check_delay(delay), deadline)
         try:
-            return await store()
+            return await self._store(topic, event, bool(id), seconds, deadline)
         except ValueError as error:
             if not Refusal.UNKNOWN_TOPIC.explains(error):
                 raise
-            if delay is not None or not (id or key):
-                what = "a message of over 128 KiB" if delay is None else "a delay"
-                raise ValueError(f"{what} needs a durable topic: call create_topic({topic!r}) first") from error
-        await create_on_first_use(self._client, topic, time_left(deadline))
-        return await store()
+            raise ValueError(
+                f"the event was not published, because there is no durable topic {topic!r}: create it with "
+                f"cluster.create_topic({topic!r}) or 'pyro-cluster events create', or use cluster.broadcast to reach "
+                "only the present subscribers"
+            ) from None
+
+    async def broadcast(self, topic: str, data: object, hint: object) -> None:
+        """Send an event to the present subscribers."""
+        notice_fork()
+        codec, message = encode_event(topic, data, "", "", hint)
+        if len(message) > _MAX_LIVE_BYTES:
+            raise ValueError(
+                f"the event has {len(message):,} bytes, and a broadcast may have at most 128 KiB: "
+                "send less, or use cluster.publish with a durable topic and a consumer group"
+            )
+        deadline = time.monotonic() + self._client.timeout
+        event = sized(topic.encode()) + codec + sized(message)
+        await _in_slot(self._slots, topic, deadline, lambda: self._number_and_submit(event, deadline))
 
     async def _number_and_submit(self, event: bytes, deadline: float) -> None:
         try:

@@ -209,7 +209,7 @@ class AsyncStream(Generic[T]):
     """An async iterator over events or changes that waits for the next one, also through outages.
 
     You get one from `subscribe` or `watch` of `pyro_cluster.aio.Cluster`, and do not construct it yourself. It begins
-    when it is awaited, entered or first iterated. So enter it before you publish an event that it must see.
+    when it is awaited, entered or first iterated. So enter it before you send an event that it must see.
 
     An `async for` loop ends when the stream or its cluster is closed, and otherwise raises what `get` does. Cancelling
     a wait loses no item. The end of an `async with` block closes the stream.
@@ -217,7 +217,7 @@ class AsyncStream(Generic[T]):
     Example:
         ```python
         async with cluster.subscribe("news") as events:
-            await cluster.publish("news", "hello")
+            await cluster.broadcast("news", "hello")
             event = await events.get(timeout=5)
         ```
     """

@@ -106,6 +106,7 @@ def test_a_task_runs_again_after_a_fault(connect, shared_cluster, monkeypatch, t
     with daemon_of(Thing()) as uri, connect(shared_cluster.address, timeout=BOUND, lazy=True) as cluster:
         saboteur.runtime = cluster._client.runtime
         name = group_of(shared_cluster, uri)
+        shared_cluster.run("events", "create", name)
         jobs = cluster.subscribe(name, durable="workers") if task == "the subscription to" else None
         wait_until(has_recovered)
 
@@ -132,9 +133,10 @@ def test_a_watch_outlasts_the_cancellation_of_all_tasks_and_a_lock_is_lost(share
         async with await pc.aio.connect(shared_cluster.address, timeout=BOUND) as cluster:
             changes = await cluster.watch(name)
             reader = asyncio.create_task(changes.get())
-            async with cluster.lock(uuid.uuid4().hex) as lock:
-                await cancel_all(but=reader)
-                assert lock.lost.is_set()
+            with pytest.raises(pc.LockLost):
+                async with cluster.lock(uuid.uuid4().hex) as lock:
+                    await cancel_all(but=reader)
+            assert lock.lost.is_set()
             await cluster.register(name, "PYRO:it@127.0.0.1:1")
             assert (await reader).name == name
 

@@ -194,6 +194,7 @@ def test_the_timeout_of_a_lock_holds_in_an_outage(connect, monkeypatch):
 @pytest.mark.parametrize("fault", ["transfer", "pause"])
 def test_a_running_job_stays_with_its_worker(connect, local_cluster, fault):
     with connect(local_cluster.address, timeout=BOUND) as cluster:
+        cluster.create_topic("jobs")
         cluster.publish("jobs", "running", id="1")
         with cluster.subscribe("jobs", durable="workers", ack_wait=600) as busy:
             job, key = busy.get(BOUND), busy._source._key

@@ -110,7 +110,7 @@ for step in [*steps, is_not_held, lock.release, news.close, cluster.close]:
 
 call("parent again")
 cluster.publish(name, "parent again")
-cluster.publish(name + ".news", "news")
+cluster.broadcast(name + ".news", "news")
 assert news.get(60).lost == 0
 assert cluster.holder(name).fence == lock.fence
 """
@@ -182,6 +182,7 @@ else:
 @pytest.mark.faults
 @pytest.mark.parametrize("method", ["spawn", "forkserver"])
 def test_a_child_that_imports_the_program_can_neither_serve_nor_work(shared_cluster, name, tmp_path, method):
+    shared_cluster.run("events", "create", name)
     result = run_program(tmp_path / "unguarded.py", UNGUARDED, shared_cluster, name, method)
     assert result.stdout.count('if __name__ == "__main__":') == 5, result.stderr
 
@@ -191,6 +192,7 @@ import concurrent.futures, multiprocessing, sys
 import pyro_cluster as pc
 
 cluster = pc.connect(timeout=60)
+cluster.create_topic(sys.argv[1])
 jobs = cluster.subscribe(sys.argv[1], durable="workers")
 
 if __name__ == "__main__":

@@ -54,10 +54,10 @@ def test_an_event_that_cannot_finish_is_refused(connect, shared_cluster, monkeyp
     monkeypatch.setattr("pyro_cluster._services._publish._MAX_IN_FLIGHT", 1)
     monkeypatch.setattr("pyro_cluster._services._publish.Publisher._submit", slow)
     with ThreadPoolExecutor(1) as pool, connect(shared_cluster.address, timeout=BOUND) as cluster:
-        pool.submit(cluster.publish, "slow", 1)
+        pool.submit(cluster.broadcast, "slow", 1)
         assert entered.wait(BOUND)
         with pytest.raises(pc.NotExecuted):
-            cluster.publish("slow", 2)
+            cluster.broadcast("slow", 2)
 
 
 def test_slow_members_collect_no_calls(cluster, shared_cluster):
@@ -188,7 +188,7 @@ def test_a_poll_outlives_the_timeout_of_get(cluster, monkeypatch):
         assert (events.get(BOUND), len(polls)) == ("late", 1)
 
 
-def test_the_steps_of_publish_share_its_timeout(cluster, monkeypatch):
+def test_the_steps_of_a_broadcast_share_its_timeout(cluster, monkeypatch):
     timeouts = []
 
     async def lost(self, *_, timeout=None, **__):
@@ -199,7 +199,7 @@ def test_the_steps_of_publish_share_its_timeout(cluster, monkeypatch):
     monkeypatch.setattr(_core.Client, "read", lost)
     monkeypatch.setattr(_core.Client, "write", lost)
     with pytest.raises(pc.OutcomeUnknown):
-        cluster.publish("slow", 1)
+        cluster.broadcast("slow", 1)
     assert timeouts[1] < timeouts[0] - 0.01
 
 
@@ -213,6 +213,7 @@ def test_an_event_that_nobody_takes_is_released(cluster, request, monkeypatch):
         fetched.extend(self.items)
 
     fetched = []
+    cluster.create_topic(topic)
     monkeypatch.setattr(_subscribe.Durable, "_poll", late)
     with cluster.subscribe(topic, durable="workers", ack_wait=3600, max_attempts=1) as idle:
         cluster.publish(topic, "job")

@@ -56,7 +56,7 @@ class Ways:
     def event(self, hint, value):
         topic = f"live.{uuid.uuid4().hex}"
         with self.cluster.subscribe(topic, type=hint) as stream:
-            self.cluster.publish(topic, value, type=hint)
+            self.cluster.broadcast(topic, value, type=hint)
             return data_of(stream.get(TIMEOUT))
 
     def job(self, hint, value):
@@ -189,8 +189,8 @@ def test_a_frame_that_the_receiver_ignores_gets_one_warning(samples, ways, monke
     with ways.cluster.subscribe("ignored.frames", type=Order) as stream:
         with warnings.catch_warnings(record=True) as shown:
             warnings.simplefilter("always", pc.ValueChangedWarning)
-            ways.cluster.publish("ignored.frames", order)
-            ways.cluster.publish("ignored.frames", order)
+            ways.cluster.broadcast("ignored.frames", order)
+            ways.cluster.broadcast("ignored.frames", order)
         assert stream.get(TIMEOUT).data == Order(7)
     assert len(shown) == 1
 

@@ -76,7 +76,7 @@ def test_calls_and_events_carry_the_content(cluster, shared_cluster, serializer,
         assert echo.echo([Rendered("text"), Path("a"), Digest(b"\xff")]) == ["text", "a", b"\xff"]
         assert echo.rendered() == ["text", "a", b"\xff"]
     with cluster.subscribe(name) as events:
-        cluster.publish(name, {"body": Rendered("text"), "file": Path("a")})
+        cluster.broadcast(name, {"body": Rendered("text"), "file": Path("a")})
         assert events.get(timeout=30).data == {"body": "text", "file": "a"}
 
 

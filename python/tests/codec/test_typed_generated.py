@@ -245,7 +245,7 @@ def results_of_other_classes(world):
 def events(world):
     def send(number, kind, value):
         with world.cluster.subscribe(topic := f"{world.name}.{uuid.uuid4()}", type=kind.hint) as subscription:
-            world.cluster.publish(topic, value, type=kind.hint)
+            world.cluster.broadcast(topic, value, type=kind.hint)
             return subscription.get(TIMEOUT).data
 
     world.check(send, "data")

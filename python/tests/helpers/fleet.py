@@ -104,6 +104,7 @@ class Fleet:
             self.start(name, self.node(name, port))
         for name in NODES:
             self.await_node(name)
+        self.run("events create jobs")
         self.deploy()
 
     def close(self) -> None:

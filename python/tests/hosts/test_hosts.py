@@ -77,6 +77,7 @@ def test_calls_locks_and_events(shared_cluster, env, host, at_import):
     env["AT_IMPORT"] = at_import
     users = [f"user{i}" for i in range(32)]
     with pc.connect(shared_cluster.address, timeout=BOUND) as cluster:
+        cluster.create_topic(env["SERVICE"])
         visits = cluster.subscribe(env["SERVICE"], durable="test", ack_wait=600)
         with ThreadPoolExecutor(len(users)) as pool, web_server(HOSTS[host], env) as address:
             assert list(pool.map(get, users)) == users

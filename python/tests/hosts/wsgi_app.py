@@ -10,7 +10,7 @@ service = cluster.proxy(os.environ["SERVICE"])
 lock = cluster.lock(os.environ["SERVICE"])
 if os.environ["AT_IMPORT"] == "use":
     service.echo("")
-    cluster.publish(os.environ["SERVICE"] + ".imports", "")
+    cluster.broadcast(os.environ["SERVICE"] + ".imports", "")
 elif os.environ["AT_IMPORT"] == "lock":
     with lock:
         pass

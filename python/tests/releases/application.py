@@ -155,6 +155,7 @@ def coordinate():
             seen += [watch.get(TIMEOUT).action for _ in range(2)]
         with cluster.elect("chair", "joe", ttl=TIMEOUT):
             seen.append(cluster.holder("chair").value)
+        cluster.create_topic("orders")
         cluster.publish("orders", {"raw": b"\xff", "sizes": [1, 2.5]}, id="first")
         return [*seen, cluster.holder("chair")]
 

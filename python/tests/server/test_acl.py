@@ -23,7 +23,7 @@ RULES = """rules:
   - {who: shop, may: "register:shop*"}
   - {who: anyone, may: [lookup, "call:*.who"]}
   - {who: "j*", may: call, may not: ["call:shop*.wipe*", "call:shop*.margin"%s]}
-  - {who: joe, may: "publish:parcels"}
+  - {who: joe, may: ["publish:parcels", "subscribe:parcels"]}
 """
 
 
@@ -327,6 +327,13 @@ def test_a_client_with_a_secret_outlasts_the_closing_of_the_cluster(tmp_path, co
         wait_until(lambda: shop.who() == "joe")
 
 
-def test_a_refusal_to_create_a_topic_says_that_it_is_missing(nodes):
-    with pc.connect(nodes.address, secret=JOE) as cluster, pytest.raises(PermissionError, match="does not exist"):
-        cluster.publish("parcels", 1, id="first")
+def test_a_publisher_and_a_worker_need_no_right_to_create_their_topic(nodes):
+    with pc.connect(nodes.address, secret=JOE) as joe, pc.connect(nodes.address, secret=ANN) as ann:
+        with pytest.raises(ValueError, match="no durable topic"):
+            joe.publish("parcels", 1, id="first")
+        with pytest.raises(PermissionError):
+            joe.subscribe("letters", durable="packers")
+        with joe.subscribe("parcels", durable="packers") as jobs:
+            ann.create_topic("parcels")
+            joe.publish("parcels", 2)
+            assert jobs.get(60).data == 2

@@ -113,7 +113,7 @@ def test_arguments_that_the_leader_relays(shared_cluster, name):
 
 def test_event(cluster, name):
     with cluster.subscribe(name) as events:
-        cluster.publish(name, VALUE)
+        cluster.broadcast(name, VALUE)
         assert events.get(60).data == VALUE
 
 

@@ -102,6 +102,7 @@ def test_the_status_hears_from_callers_servers_and_workers(tmp_path):
             uris[name] = server.uri
             for _ in range(100):
                 shop.proxy(name).buy()
+        shop.create_topic("reports")
         jobs = stack.enter_context(shop.subscribe("reports", durable="builders", max_attempts=1))
 
         def fail_everything():

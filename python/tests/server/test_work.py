@@ -148,6 +148,24 @@ def test_a_worker_raises_when_its_topic_is_removed(shared_cluster, topic, start,
     assert "ValueError" in worker.text()
 
 
+@both_kinds
+def test_a_worker_waits_for_its_topic_and_can_stop_meanwhile(shared_cluster, cluster, start, kind):
+    topic = f"work-late-{kind}"
+    worker, stopped = (start(shared_cluster, kind, name, concurrency=2) for name in (topic, f"{topic}-never"))
+    stopped.wait_for("waits for the durable topic")
+    stopped.process.terminate()
+    assert stopped.finish() == []
+
+    worker.wait_for("waits for the durable topic")
+    cluster.create_topic(topic)
+    publish(cluster, topic, a="return")
+    worker.wait_for("ended a")
+    shared_cluster.run("events", "remove", topic)
+    assert worker.process.wait(BOUND) == 1
+    assert "ValueError" in worker.text()
+    assert worker.text().count("waits for the durable topic") == 1
+
+
 @pytest.mark.faults
 def test_workers_start_in_an_outage_and_repeat_no_job_that_ends_in_one(start, tmp_path):
     impatient = {"PCLUSTER_TIMEOUT": "2s"}

@@ -86,28 +86,12 @@ def test_a_forked_child_leaves_the_lock_alone(cluster):
 
 def test_live_events(cluster):
     with cluster.subscribe("news.*") as news:
-        cluster.publish("news.a", {1: (2, 3)})
-        cluster.publish("news.b", b"\xff")
+        cluster.broadcast("news.a", {1: (2, 3)})
+        cluster.broadcast("news.b", b"\xff")
         events = [news.get(LONG) for _ in range(2)]
     assert [(e.topic, e.data, e.lost) for e in events] == [("news.a", {1: (2, 3)}, 0), ("news.b", b"\xff", 0)]
-    with pytest.raises(ValueError, match="create_topic"):
-        cluster.publish("news.a", "x" * 200_000)
-
-
-def test_durable_topic_is_created_on_first_use(cluster):
-    cluster.publish("published-first", {"book": 17}, id="order-17")
-    assert cluster.subscribe("published-first", durable="billing").get(LONG).data == {"book": 17}
-    with cluster.subscribe("subscribed-first", durable="billing") as events:
-        cluster.publish("subscribed-first", 1)
-        assert events.get(LONG).offset == 1
-
-
-def test_first_use_keeps_the_limits_of_a_topic(cluster):
-    cluster.create_topic("limited", max_events=1)
-    cluster.subscribe("limited", durable="early").close()
-    for id in "abc":
-        cluster.publish("limited", id, id=id)
-    assert cluster.subscribe("limited", durable="late").get(LONG).data == "c"
+    with pytest.raises(ValueError, match="128 KiB.*cluster.publish"):
+        cluster.broadcast("news.a", "x" * 200_000)
 
 
 def test_consumer_group_and_dead_letters(cluster):
@@ -139,7 +123,7 @@ def test_cancellation_loses_nothing(shared_cluster):
             async with cluster.subscribe("ticks") as ticks:
                 with pytest.raises(asyncio.TimeoutError):
                     await asyncio.wait_for(anext(ticks), 0.01)
-                await cluster.publish("ticks", 1)
+                await cluster.broadcast("ticks", 1)
                 event = await ticks.get(LONG)
                 assert (event.data, event.lost) == (1, 0)
 
@@ -167,7 +151,11 @@ def test_everything_survives_the_leader(connect, local_cluster):
 
 @pytest.mark.faults
 def test_a_lock_is_renewed_and_lost_without_a_quorum(local_cluster):
-    with pc.connect(local_cluster.address, timeout=LONG) as cluster, cluster.lock("job", ttl=10) as lock:
+    with (
+        pc.connect(local_cluster.address, timeout=LONG) as cluster,
+        pytest.raises(pc.LockLost),
+        cluster.lock("job", ttl=10) as lock,
+    ):
         assert not lock.lost.wait(11)
         assert lock.held and cluster.holder("job").fence == lock.fence
         local_cluster.kill(0)
@@ -199,19 +187,21 @@ def test_an_election_that_begins_in_an_outage_outlasts_it(connect, caplog):
 
 
 @pytest.mark.faults
-def test_publish_gives_up_on_a_node_that_hangs(local_cluster, monkeypatch):
+@pytest.mark.parametrize("verb", ["publish", "broadcast"])
+def test_a_publisher_gives_up_on_a_node_that_hangs(local_cluster, monkeypatch, verb):
     monkeypatch.setattr(_publish, "_ATTEMPT_TIMEOUT", 0.2)
     with pc.connect(local_cluster.address, timeout=math.inf) as cluster, ThreadPoolExecutor(1) as pool:
         cluster.create_topic("jobs")
-        cluster.publish("jobs", "first")
+        send = getattr(cluster, verb)
+        send("jobs", "first")
         events = cluster._client.nodes.service("Pyro.EventService", "msgpack")
         node = local_cluster.addresses.index(events.policy.preferred)
         local_cluster.pause(node)
         try:
-            pool.submit(cluster.publish, "jobs", "second").result(LONG)
+            pool.submit(send, "jobs", "second").result(LONG)
         finally:
             local_cluster.resume(node)
-        cluster.publish("jobs", "last")
+        send("jobs", "last")
         jobs = cluster.subscribe("jobs", durable="workers")
         assert [jobs.get(LONG).data for _ in range(3)] == ["first", "second", "last"]
 

@@ -1,4 +1,4 @@
-"""Publishers, streams and workers at a node that is cut off, on a slow link, and in a race for a new topic."""
+"""Publishers, streams and workers at a node that is cut off, and on a slow link."""
 
 import time
 import types
@@ -10,7 +10,7 @@ from Pyro5.errors import PyroError
 from pyro_cluster._client._core import Client
 from pyro_cluster._client._link import Link
 from pyro_cluster._codec import _annotations, _codes
-from pyro_cluster._services import _job_holder, _publish, _subscriber, _worker
+from pyro_cluster._services import _job_holder, _subscriber, _worker
 
 BOUND = 20
 
@@ -38,9 +38,9 @@ def test_a_client_makes_do_with_nodes_that_are_all_cut_off(cluster, topic, monke
     monkeypatch.setattr(Link, "call", refusing(Link.call))
     monkeypatch.setattr(Client, "write", refusing(Client.write))
     if first == "publish_events":
-        assert cluster.publish(topic, "unheard")
+        cluster.broadcast(topic, "unheard")
     with cluster.subscribe(topic) as events:
-        cluster.publish(topic, "heard")
+        cluster.broadcast(topic, "heard")
         event = events.get(BOUND)
 
     assert (event.data, event.lost) == ("heard", 0)
@@ -62,25 +62,11 @@ def test_a_worker_keeps_a_job_that_takes_longer_than_ack_wait_to_arrive(cluster,
     monkeypatch.setattr(_job_holder, "time", clock)
     monkeypatch.setattr(_worker, "time", clock)
     monkeypatch.setattr(_subscriber.Subscriber, "_call", download_slowly)
+    cluster.create_topic(topic)
     cluster.publish(topic, "large", id="1")
     with cluster.subscribe(topic, durable="workers", ack_wait=3600) as jobs:
         assert jobs.get(BOUND).attempt == 1
     assert downloads == 1
-
-
-def test_first_use_keeps_the_limits_of_a_faster_creator(cluster, topic, monkeypatch):
-    create = _job_holder.create_on_first_use
-
-    async def be_overtaken(client, topic):
-        await _publish.create_topic(client, topic, None, None, max_events=1)
-        await create(client, topic)
-
-    monkeypatch.setattr(_job_holder, "create_on_first_use", be_overtaken)
-    cluster.subscribe(topic, durable="early").close()
-    for data in "abc":
-        cluster.publish(topic, data)
-    with cluster.subscribe(topic, durable="late") as jobs:
-        assert jobs.get(BOUND).data == "c"
 
 
 def test_seconds_may_be_decimals(cluster, topic):

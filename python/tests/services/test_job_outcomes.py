@@ -1,5 +1,6 @@
 """What becomes of a job: it is new or known, it is due later, or it ends as a dead letter and is requeued."""
 
+import contextlib
 import itertools
 import json
 import time
@@ -35,7 +36,6 @@ def test_publish_tells_whether_the_id_was_new(cluster, topic):
     assert cluster.publish(topic, 4, id="b", delay=60) is True
     assert cluster.publish(topic, 5, key="k") is True
     assert cluster.publish(topic, 6) is True
-    assert cluster.publish(f"{topic}.ordinary", 7) is True
 
 
 def test_a_delayed_job_comes_when_it_is_due_and_holds_up_no_other(cluster, topic):
@@ -54,14 +54,13 @@ def test_a_delay_that_cannot_be_kept_is_refused(cluster, topic):
             cluster.publish(topic, 1, delay=delay)
     with pytest.raises(TypeError, match="delay"):
         cluster.publish(topic, 1, delay="60")
-    for options in {"delay": 60}, {"delay": 0}, {"delay": 60, "id": "a"}:
-        with pytest.raises(ValueError, match="needs a durable topic"):
-            cluster.publish(f"{topic}.ordinary", 1, **options)
 
 
 @blocking_only
-@pytest.mark.parametrize("options", [{}, {"id": "a"}, {"delay": 60}])
-def test_full_disks_raise_what_is_not_executed_and_a_value_error(cluster, topic, monkeypatch, options):
+@pytest.mark.parametrize(
+    ("verb", "options"), [("broadcast", {}), ("publish", {}), ("publish", {"id": "a"}), ("publish", {"delay": 60})]
+)
+def test_full_disks_raise_what_is_not_executed_and_a_value_error(cluster, topic, monkeypatch, verb, options):
     async def refuse(self, method, *args, **kwargs):
         if method == "publish_events":
             return [{"topic": topic, "code": 13, "text": "n1", "unsure": False, "denied": ""}]
@@ -71,7 +70,7 @@ def test_full_disks_raise_what_is_not_executed_and_a_value_error(cluster, topic,
 
     monkeypatch.setattr(Client, "write", refuse)
     with pytest.raises(pc.NotExecuted, match="the disk of node n1 is full") as raised:
-        cluster.publish(topic, 1, **options)
+        getattr(cluster, verb)(topic, 1, **options)
     assert isinstance(raised.value, ValueError)
 
 
@@ -150,8 +149,10 @@ def test_a_job_from_before_a_restore_acknowledges_no_other_at_its_offset(tmp_pat
     with (
         LocalCluster(1, env={"PCLUSTER_TIMEOUT": f"{BOUND}s"}) as nodes,
         pc.connect(nodes.address, timeout=BOUND) as cluster,
-        cluster.subscribe("jobs", durable="workers", ack_wait=3600) as jobs,
+        contextlib.ExitStack() as stack,
     ):
+        cluster.create_topic("jobs")
+        jobs = stack.enter_context(cluster.subscribe("jobs", durable="workers", ack_wait=3600))
         nodes.run("backup", "save", backup)
         cluster.publish("jobs", "finished in the outage")
         cluster.publish("jobs", "finished after the restore")

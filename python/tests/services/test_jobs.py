@@ -313,7 +313,7 @@ def test_cancellations_cost_no_job(shared_cluster):
 
 def test_a_live_event_is_no_job(cluster):
     with cluster.subscribe("no-job") as events:
-        cluster.publish("no-job", 1)
+        cluster.broadcast("no-job", 1)
         event = events.get(BOUND)
     for use in event.extend, event.retry, (lambda: event.attempt), event.__enter__:
         with pytest.raises(RuntimeError, match="durable="):

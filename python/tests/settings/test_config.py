@@ -220,7 +220,7 @@ def test_a_cluster_with_tls_and_a_secret(connect, monkeypatch, tmp_path):
             connect(local.address, timeout=60)
         monkeypatch.setenv("PCLUSTER_SECRET_FILE", "secret")
         with connect(local.address, timeout=60) as cluster, cluster.subscribe("news") as news:
-            cluster.publish("news", "hello")
+            cluster.broadcast("news", "hello")
             assert news.get(60).data == "hello"
 
 

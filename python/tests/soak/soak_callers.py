@@ -92,7 +92,7 @@ class Callers:
 
     def _take_lock(self):
         while True:
-            with self._cluster.lock(self._kind) as lock:
+            with contextlib.suppress(pc.LockLost), self._cluster.lock(self._kind) as lock:
                 previous, self._latest_fence = self._latest_fence, lock.fence
                 time.sleep(0.3)
                 was_alone = previous < lock.fence == self._latest_fence
@@ -181,7 +181,7 @@ def abandon_a_stream(cluster, _):
 
 
 def take_a_new_lock(cluster, name):
-    with cluster.lock(name):
+    with contextlib.suppress(pc.LockLost), cluster.lock(name):
         pass
 
 
@@ -198,7 +198,7 @@ def watch_a_new_name(cluster, name):
 
 def use_a_new_topic(cluster, name):
     with cluster.subscribe(name):
-        cluster.publish(name, "hello")
+        cluster.broadcast(name, "hello")
 
 
 # A short-lived client also does one of these, with a name that nobody uses again.

@@ -55,6 +55,9 @@ class Blocking(Client):
     def publish(self, label: str, size: int) -> None:
         self.cluster.publish(self.topic, label.ljust(size))
 
+    def broadcast(self, label: str, size: int) -> None:
+        self.cluster.broadcast(self.topic, label.ljust(size))
+
     def subscribe(self) -> None:
         self.stream = self.cluster.subscribe(self.topic, **self.group)
         threading.Thread(target=self.consume, args=(self.stream,), daemon=True).start()
@@ -80,6 +83,9 @@ class Asyncio(Client):
 
     async def publish(self, label: str, size: int) -> None:
         await self.cluster.publish(self.topic, label.ljust(size))
+
+    async def broadcast(self, label: str, size: int) -> None:
+        await self.cluster.broadcast(self.topic, label.ljust(size))
 
     async def subscribe(self) -> None:
         self.stream = await self.cluster.subscribe(self.topic, **self.group).__aenter__()
