@@ -98,7 +98,7 @@ func TestAppendWithADelay(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c, _ := startBroker(t)
-		must(t, c.CreateTopic(t.Context(), "t", TopicOptions{Keep: 2 * time.Hour}))
+		must(t, c.ReplaceTopicOptions(t.Context(), "t", TopicOptions{Keep: 2 * time.Hour}))
 		for _, delay := range []time.Duration{-1, 3 * time.Hour} {
 			if _, err := c.Append(t.Context(), "t", NewEvent{Delay: delay}); core.OutcomeOf(err) != core.CallNotExecuted {
 				t.Errorf("a delay of %v: got %v, want a refusal", delay, err)

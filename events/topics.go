@@ -30,6 +30,9 @@ const ObjectLog = protocol.ObjectLog
 // ErrUnknownTopic means that a durable topic was never created, or has been removed.
 var ErrUnknownTopic = errors.New("events: unknown topic")
 
+// ErrOtherLimits means that [Client.CreateTopic] has found the topic with other limits, and left them.
+var ErrOtherLimits = errors.New("events: the topic exists with other limits")
+
 // ErrUnknownSubscription means that a topic has no durable subscription with that name. It may have
 // been removed.
 var ErrUnknownSubscription = errors.New("events: unknown subscription")
@@ -99,7 +102,8 @@ type SubscriptionStatus struct {
 // NewEvent is an event to append to a durable topic.
 type NewEvent struct {
 	// ID is an optional idempotency key: a topic ignores an event whose ID it has already seen. The
-	// cluster remembers the latest 262,144 IDs of all topics.
+	// cluster remembers the latest 262,144 IDs of all topics, and about 130,000 older ones, which the topics
+	// share equally.
 	ID string
 	// Key optionally names what the event is about. [Client.Latest] returns the last event of each
 	// key.
@@ -112,9 +116,18 @@ type NewEvent struct {
 }
 
 // CreateTopic makes a topic durable. From then on its events are stored, and acknowledged once a
-// quorum has them on disk. If the topic is already durable, CreateTopic replaces its options.
+// quorum has them on disk.
+//
+// It never changes the limits of an existing topic. It succeeds if o has no limits or the same ones, and
+// otherwise the error wraps [ErrOtherLimits]. Settings that are not empty replace those of the topic.
 func (c *Client) CreateTopic(ctx context.Context, topic string, o TopicOptions) error {
 	return c.write(ctx, topic, "create_topic", nil, o.Keep.Seconds(), o.MaxBytes, o.MaxEvents, o.Settings)
+}
+
+// ReplaceTopicOptions is like [Client.CreateTopic], but replaces all options of an existing topic. A limit
+// that o lacks is removed, and a lower one drops events at once, whether or not they were handled.
+func (c *Client) ReplaceTopicOptions(ctx context.Context, topic string, o TopicOptions) error {
+	return c.write(ctx, topic, "create_topic", nil, o.Keep.Seconds(), o.MaxBytes, o.MaxEvents, o.Settings, true)
 }
 
 // RemoveTopic removes a durable topic with its events and subscriptions, and reports whether it
@@ -306,6 +319,9 @@ func clientError(topic string, err error) error {
 	}
 	if code == protocol.CodeOutOfRange {
 		return &refusedError{ErrOffsetOutOfRange, e}
+	}
+	if code == protocol.CodeOtherLimits {
+		return &refusedError{ErrOtherLimits, e}
 	}
 	switch fsm.Code(code) {
 	case fsm.UnknownTopic:

@@ -149,8 +149,13 @@ func TestRetentionOfAnObjectCannotChange(t *testing.T) {
 	log, snapshots := openLogs(t)
 	for _, topic := range []string{log.topic, snapshots.topic} {
 		for _, o := range []events.TopicOptions{{}, {MaxEvents: 1}, {Settings: events.ObjectLog, Keep: time.Second}} {
-			if err := log.client.CreateTopic(t.Context(), topic, o); err == nil || !strings.Contains(err.Error(), "retention") {
+			if err := log.client.ReplaceTopicOptions(t.Context(), topic, o); err == nil || !strings.Contains(err.Error(), "retention cannot") {
 				t.Errorf("%s with %+v: got %v, want a refusal", topic, o, err)
+			}
+		}
+		for _, o := range []events.TopicOptions{{MaxEvents: 1}, {Settings: "other"}} {
+			if err := log.client.CreateTopic(t.Context(), topic, o); err == nil || !strings.Contains(err.Error(), "retention cannot") {
+				t.Errorf("creating %s with %+v: got %v, want a refusal", topic, o, err)
 			}
 		}
 		if _, err := openTopic(t.Context(), log.client, topic); err != nil {

@@ -202,7 +202,7 @@ func methodAccess(server python.URI) map[string]map[string]accessRow {
 			"event_at":            needs("subscribe", "y", 0),
 			"topic_status":        needs("subscribe", "y"),
 
-			"create_topic": needs("register", "x").audited("x keep=0 max_bytes=0 max_events=0"),
+			"create_topic": needs("register", "x").audited("x keep=0 max_bytes=0 max_events=0 replace=false"),
 			"ensure_topic": needs("register", "x"),
 			"remove_topic": needs("remove", "x").audited("x"),
 			"purge_topic":  needs("remove", "x", 1).audited("x before=1"),

@@ -47,7 +47,7 @@ var auditedMethods = map[string]auditedMethod{
 	"Pyro.Replicator.load_parts": {target: "name"},
 
 	// Lower limits for an existing topic delete its events.
-	"Pyro.EventService.create_topic":        {target: "topic", params: []string{"keep", "max_bytes", "max_events"}},
+	"Pyro.EventService.create_topic":        {target: "topic", params: []string{"keep", "max_bytes", "max_events", "replace"}},
 	"Pyro.EventService.remove_topic":        {target: "topic"},
 	"Pyro.EventService.purge_topic":         {target: "topic", params: []string{"before"}},
 	"Pyro.EventService.remove_subscription": {target: "topic", params: []string{"name"}},

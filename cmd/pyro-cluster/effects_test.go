@@ -76,7 +76,8 @@ var nameEffects = []effect{
 
 var eventEffects = []effect{
 	{line: "events create news", changes: "events news, topic news"},
-	{line: "events create jobs --keep 7d", changes: "topic jobs"},
+	{line: "events create jobs2"},
+	{line: "events create jobs --keep 7d --replace", changes: "topic jobs"},
 	{line: "events pub jobs d", changes: "events jobs"},
 	{line: "events sub jobs --durable mail --count 1", changes: "position jobs mail"},
 	{line: "events requeue jobs --durable mail", changes: "position jobs mail"},

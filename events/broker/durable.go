@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"time"
 
 	"golang.org/x/sync/singleflight"
@@ -89,68 +88,6 @@ var errPurged = errors.New("the topic has changed meanwhile")
 // unavailable returns the exception that makes a client fail over.
 func unavailable(err error) error {
 	return python.ConnectionClosedError.New("event server: this node cannot answer now: %v", err)
-}
-
-// create creates or updates a topic.
-func (d *durable) create(ctx context.Context, topic string, limits fsm.Limits, settings string) error {
-	if _, err := d.apply(ctx, fsm.Command{Kind: fsm.KindPutTopic, Name: topic, Limits: limits, Settings: settings}); err != nil {
-		return err
-	}
-	return d.announce(ctx, topic)
-}
-
-// createIfMissing creates a topic on its first use, and reports whether it was missing.
-func (d *durable) createIfMissing(ctx context.Context, topic string, limits fsm.Limits, settings string) (bool, error) {
-	view, err := d.currentView(ctx)
-	if err != nil {
-		return false, err
-	}
-	if _, exists := view.Topic(topic); exists {
-		return false, d.announce(ctx, topic)
-	}
-	r, err := d.apply(ctx, fsm.Command{Kind: fsm.KindAddTopic, Name: topic, Limits: limits, Settings: settings})
-	if err != nil {
-		return false, err
-	}
-	return r.Count > 0, d.announce(ctx, topic)
-}
-
-// announce returns when every reachable node knows that a topic is durable, so that none treats its
-// events as live ones.
-func (d *durable) announce(ctx context.Context, topic string) error {
-	if _, err := d.cluster.View(ctx); err != nil { // this node may lag behind the leader
-		return unavailable(err)
-	}
-	ctx, cancel := context.WithTimeout(ctx, propagationTimeout)
-	defer cancel()
-	var notified sync.WaitGroup
-	for _, node := range d.cluster.LocalView().Nodes() {
-		if node.ID == d.self {
-			continue
-		}
-		notified.Go(func() {
-			if _, err := d.cluster.Send(ctx, node.ID, []byte{catchUpRequest}); err != nil {
-				d.log.Warn("events: node may not know of a topic yet", "node", node.ID, "topic", topic, "error", err)
-			}
-		})
-	}
-	notified.Wait()
-	return nil
-}
-
-// catchUpRequest is a one-byte message that asks a node to catch up with the committed log. Other
-// messages have [peerVersion] in that byte.
-const catchUpRequest = 0xcc
-
-// catchUp handles a catchUpRequest.
-func (d *durable) catchUp(ctx context.Context) error {
-	select {
-	case <-d.started: // d.cluster is set by now
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-	_, err := d.cluster.View(ctx)
-	return err
 }
 
 // readRequest says which events to read.

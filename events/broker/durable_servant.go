@@ -22,7 +22,7 @@ func (d *durable) methods() []expose.Method {
 		return expose.Param{Name: name, Optional: true, Default: value}
 	}
 	return []expose.Method{
-		{Name: "create_topic", Params: []expose.Param{topic, zero("keep", 0.0), zero("max_bytes", int64(0)), zero("max_events", int64(0)), zero("settings", "")},
+		{Name: "create_topic", Params: []expose.Param{topic, zero("keep", 0.0), zero("max_bytes", int64(0)), zero("max_events", int64(0)), zero("settings", ""), zero("replace", false)},
 			Contract: expose.Idempotent, Func: d.callCreate},
 		{Name: "ensure_topic", Params: []expose.Param{topic}, Contract: expose.Idempotent, Func: d.callEnsure},
 		{Name: "remove_topic", Params: []expose.Param{topic}, Contract: expose.Idempotent, Func: d.callRemove},
@@ -55,12 +55,17 @@ func (d *durable) callCreate(ctx context.Context, args []any) (any, error) {
 	if !ok || len(settings) > maxSettingsBytes {
 		return nil, python.ValueError.New("settings: want a string of at most %d bytes", maxSettingsBytes)
 	}
-	if err := d.checkRetention(ctx, topic, limits, settings); err != nil {
-		return nil, err
+	replaces, ok := args[5].(bool)
+	if !ok {
+		return nil, python.TypeError.New("replace is %s, want a bool", python.TypeName(args[5]))
+	}
+	if replaces {
+		return nil, d.replace(ctx, topic, limits, settings)
 	}
 	return nil, d.create(ctx, topic, limits, settings)
 }
 
+// callEnsure serves Python clients of 0.10, which create a topic on its first use.
 func (d *durable) callEnsure(ctx context.Context, args []any) (any, error) {
 	topic, err := d.auth.topicFor(ctx, registerAction, args[0])
 	if err != nil {

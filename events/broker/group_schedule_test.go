@@ -46,7 +46,9 @@ func TestStoreEvents(t *testing.T) {
 				j.Errorf("got %d new events, %v, want %d", stored, err, want)
 			}
 		}
-		mustCreate(j.T, j.client, "t", events.TopicOptions{Keep: time.Minute})
+		if err := j.client.ReplaceTopicOptions(j.Context(), "t", events.TopicOptions{Keep: time.Minute}); err != nil {
+			j.Fatal(err)
+		}
 		_, err := j.store("b", time.Hour)
 		j.wantCode(err, fsm.DelayTooLong)
 		if _, err := j.store("b", -1); err == nil || !strings.Contains(err.Error(), "want 0 to 3650 days") {

@@ -34,13 +34,16 @@ func Command(e *env.Env) *cobra.Command {
 func newCreate(e *env.Env) *cobra.Command {
 	var keep, maxBytes string
 	var maxEvents int64
+	var replaces bool
 	cmd := &cobra.Command{
 		Use:   "create TOPIC",
 		Short: "Make a topic durable, or change its retention",
 		Long: `create makes a topic durable: from then on every node stores all its events. When a retention limit is exceeded, the
-oldest events are dropped. If the topic is already durable, the command sets new limits.`,
+oldest events are dropped. If the topic is already durable, the command leaves it as it is. It then fails if you give other
+limits than the topic has, unless you add --replace.`,
 		Example: `  pyro-cluster events create orders --keep 7d --max-bytes 10GiB
-  pyro-cluster events create temperatures --max-events 1000`,
+  pyro-cluster events create temperatures --max-events 1000
+  pyro-cluster events create orders --keep 30d --max-bytes 10GiB --replace`,
 		Args: env.Exactly("TOPIC"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o := events.TopicOptions{MaxEvents: maxEvents}
@@ -55,7 +58,11 @@ oldest events are dropped. If the topic is already durable, the command sets new
 				return env.UsageError(fmt.Errorf("--max-events is %d", maxEvents), "give a number of events, or 0 for no limit")
 			}
 			return call(e, cmd, func(ctx context.Context, c *events.Client) error {
-				if err := c.CreateTopic(ctx, args[0], o); err != nil {
+				create := c.CreateTopic
+				if replaces {
+					create = c.ReplaceTopicOptions
+				}
+				if err := create(ctx, args[0], o); err != nil {
 					return err
 				}
 				return printDone(e, cmd, "created", args[0])
@@ -66,6 +73,7 @@ oldest events are dropped. If the topic is already durable, the command sets new
 	flags.StringVar(&keep, "keep", "0", "maximum `age` of the stored events, such as 7d; 0 keeps them forever")
 	flags.StringVar(&maxBytes, "max-bytes", "0", "maximum `size` of the topic on each node's disk, such as 10GiB; 0 means no limit")
 	flags.Int64Var(&maxEvents, "max-events", 0, "maximum `number` of stored events; 0 means no limit")
+	flags.BoolVar(&replaces, "replace", false, "replace all limits of an existing topic: one that you leave out is removed, and a lower one drops events at once")
 	return cmd
 }
 

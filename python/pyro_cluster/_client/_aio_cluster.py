@@ -461,25 +461,34 @@ class Cluster:
         return AsyncStream(Watch(self._client, name, prefix, tag, after))
 
     async def create_topic(
-        self, topic: str, *, retention: float | None = None, max_bytes: int | None = None, max_events: int | None = None
+        self,
+        topic: str,
+        *,
+        retention: float | None = None,
+        max_bytes: int | None = None,
+        max_events: int | None = None,
+        replace: bool = False,
     ) -> None:
-        """Make a topic durable, or replace all limits of one that is durable already.
+        """Make a topic durable, so that the nodes store its events.
 
-        A limit drops the oldest events whether or not a worker has handled them.
+        If the topic is durable already, this changes nothing. It then succeeds if you give no limits or the same ones. A
+        limit drops the oldest events whether or not a worker has handled them.
 
         Args:
             topic: The name of the topic, of 1 to 255 bytes.
             retention: Seconds for which an event is kept. By default its age is not limited.
             max_bytes: The size in bytes up to which events are kept. By default the size is not limited.
             max_events: The number of events that are kept. By default the number is not limited.
+            replace: Whether to replace all limits of an existing topic. A limit that you leave out is then removed, and
+                a lower one drops events at once. By default its limits stay.
 
         Raises:
-            ValueError: A limit is not positive, or the name of the topic is invalid.
+            ValueError: The topic exists with other limits, a limit is not positive, or the name is invalid.
             NotExecuted: No node took the request within the connection's timeout, so nothing has changed.
             OutcomeUnknown: No reply came within the connection's timeout, so the change may have been made.
             PermissionError: The ACL does not allow the change.
         """
-        await _publish.create_topic(self._client, topic, retention, max_bytes, max_events)
+        await _publish.create_topic(self._client, topic, retention, max_bytes, max_events, replace)
 
     async def publish(
         self, topic: str, data: object, *, id: str = "", key: str = "", type: object = None, delay: float | None = None

@@ -378,11 +378,17 @@ class Cluster:
         return Stream(Watch(self._client, name, prefix, tag, after))
 
     def create_topic(
-        self, topic: str, *, retention: float | None = None, max_bytes: int | None = None, max_events: int | None = None
+        self,
+        topic: str,
+        *,
+        retention: float | None = None,
+        max_bytes: int | None = None,
+        max_events: int | None = None,
+        replace: bool = False,
     ) -> None:
         """Make a topic durable, so that the nodes store its events.
 
-        If the topic is durable already, this replaces all its limits, and a limit that you leave out is removed. A
+        If the topic is durable already, this changes nothing. It then succeeds if you give no limits or the same ones. A
         limit drops the oldest events whether or not a worker has handled them. `docs/events.md` is the guide.
 
         Args:
@@ -390,9 +396,11 @@ class Cluster:
             retention: Seconds for which an event is kept. By default its age is not limited.
             max_bytes: The size in bytes up to which events are kept. By default the size is not limited.
             max_events: The number of events that are kept. By default the number is not limited.
+            replace: Whether to replace all limits of an existing topic. A limit that you leave out is then removed, and
+                a lower one drops events at once. By default its limits stay.
 
         Raises:
-            ValueError: A limit is not positive, or the name of the topic is invalid.
+            ValueError: The topic exists with other limits, a limit is not positive, or the name is invalid.
             NotExecuted: No node took the request within the connection's timeout, so nothing has changed.
             OutcomeUnknown: No reply came within the connection's timeout, so the change may have been made.
             PermissionError: The ACL does not allow the change.
@@ -402,7 +410,7 @@ class Cluster:
             cluster.create_topic("orders", retention=7 * 86400)
             ```
         """
-        run(_publish.create_topic(self._client, topic, retention, max_bytes, max_events))
+        run(_publish.create_topic(self._client, topic, retention, max_bytes, max_events, replace))
 
     def publish(
         self, topic: str, data: object, *, id: str = "", key: str = "", type: object = None, delay: float | None = None

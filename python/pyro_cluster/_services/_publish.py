@@ -81,7 +81,7 @@ async def create_topic(
     retention: float | None,
     max_bytes: int | None,
     max_events: int | None,
-    timeout: float | None = None,
+    replace: bool,
 ) -> None:
     if retention is not None:
         check_seconds("retention", retention)
@@ -89,9 +89,11 @@ async def create_topic(
     limits = (retention, max_bytes, max_events)
     if any(limit is not None and not limit > 0 for limit in limits):
         raise ValueError("retention, max_bytes and max_events must be positive, or None for no limit")
-    await client.write(
-        "create_topic", topic, *(limit or 0 for limit in limits), obj=EVENT_SERVICE, timeout=timeout, attempt=3
-    )
+    if not isinstance(replace, bool):
+        raise TypeError(f"replace is {replace!r}, want True or False")
+    settings_and_replace = ("", True) if replace else ()  # Nodes of 0.10 know no such argument.
+    arguments = *(limit or 0 for limit in limits), *settings_and_replace
+    await client.write("create_topic", topic, *arguments, obj=EVENT_SERVICE, attempt=3)
 
 
 class Publisher:

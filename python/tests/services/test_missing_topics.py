@@ -108,3 +108,17 @@ def test_a_stream_that_is_dropped_stops_waiting(cluster, topic):
 
     stream = weakref.ref(cluster.subscribe(topic, durable="workers"))
     wait_until(is_gone)
+
+
+def test_only_replace_changes_the_limits_of_a_topic(cluster, topic):
+    cluster.create_topic(topic, retention=3600)
+    for job in range(3):
+        cluster.publish(topic, job)
+    cluster.create_topic(topic)
+    cluster.create_topic(topic, retention=3600)
+    with pytest.raises(ValueError, match=r"3600 seconds.*at most 1 events.*replace=True"):
+        cluster.create_topic(topic, max_events=1)
+    cluster.create_topic(topic, max_events=2, replace=True)
+    cluster.create_topic(topic, max_events=2)
+    with cluster.subscribe(topic, durable="workers") as jobs:
+        assert jobs.get(BOUND).data == 1

@@ -170,7 +170,7 @@ def test_arguments_are_those_of_cluster_publish(cluster, name):
 
 
 def test_a_delay_commits_with_the_call(cluster, name):
-    cluster.create_topic(name, retention=7200)
+    cluster.create_topic(name, retention=7200, replace=True)
     shop = cluster.proxy(name)
     with serve(cluster, name, Shop()):
         shop.publish(name, "in an hour", {"delay": 3600})
