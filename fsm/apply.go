@@ -80,6 +80,8 @@ func (t *txn) do(c *Command) (r Result) {
 		for i := range c.Verdicts {
 			r.Count += t.applyVerdict(&c.Verdicts[i])
 		}
+	case KindReport:
+		r = t.report(c.Name, &c.Member)
 	case KindLeaveDead:
 		for i := range c.Verdicts {
 			r.Count += t.leaveDead(&c.Verdicts[i], c.Safe)
@@ -131,7 +133,7 @@ func (t *txn) do(c *Command) (r Result) {
 // isStep reports whether a KindTransact can have commands of the kind.
 func (k Kind) isStep() bool {
 	switch k {
-	case KindRegister, KindRemove, KindSetTags, KindJoin, KindJoinPrimary, KindLeave, KindLock, KindUnlock, KindUnclaimLock:
+	case KindRegister, KindRemove, KindSetTags, KindJoin, KindJoinPrimary, KindLeave, KindLock, KindUnlock, KindUnclaimLock, KindReport:
 		return true
 	}
 	return false

@@ -187,7 +187,7 @@ func (t *txn) join(group string, m Member) {
 	var before *Member // a copy, since changes outlive the slice
 	if found {
 		before = new(old.Members[i])
-		if before.sameServer(&m) && (before.Health == Alive || (before.IsDrained() && m.IsDrained())) {
+		if before.sameServer(&m) && before.Problem == "" && (before.Health == Alive || (before.IsDrained() && m.IsDrained())) {
 			return
 		}
 		t.keep(memberOf(group, m.ID), before.Lease, m.Lease)
@@ -265,6 +265,9 @@ func (t *txn) applyVerdict(v *Verdict) int {
 		return 0
 	}
 	m := old.Members[i]
+	if v.Health == Alive && m.Problem != "" {
+		v = &Verdict{v.Group, v.Member, v.Joined, Suspect, UnreadyPrefix + m.Problem}
+	}
 	saysDead := (Member{Health: v.Health, Reason: v.Reason}).IsDead()
 	if !saysDead && t.isDrained(v.Group, v.Member) {
 		v = &Verdict{v.Group, v.Member, v.Joined, Suspect, drainedReason}

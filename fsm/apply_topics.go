@@ -152,7 +152,7 @@ func (t topicTxn) append(c *Command, checksDelays bool) (r Result) {
 		r.Count++
 		r.Number = changed.Last
 		if e.ID != "" {
-			t.eventIDs.add(idKey(old.Created, e.ID), changed.Last)
+			t.rememberID(idKey(old.Created, e.ID), changed.Last)
 		}
 		if e.Delay > 0 {
 			dueKeys = append(dueKeys, dueKey(t.dueOf(c, e), changed.Last))

@@ -176,6 +176,12 @@ func codeFields(c coder, cmd *Command) {
 		codeHeader(c, cmd, 2)
 		c.str(&cmd.Name)
 		c.str(&cmd.Member.ID)
+	case KindReport:
+		codeHeader(c, cmd, 4)
+		c.str(&cmd.Name)
+		c.str(&cmd.Member.ID)
+		c.uint(&cmd.Member.Joined)
+		c.str(&cmd.Member.Problem)
 	case KindHealth:
 		codeHeader(c, cmd, 1)
 		codeList(c, &cmd.Verdicts, 6, codeVerdict)

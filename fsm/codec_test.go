@@ -110,6 +110,7 @@ func commandsOfAllKinds() map[string]struct {
 			c.Number, c.Requeues = 6, []Requeue{{Letter: 1, Number: 2, Plain: true}}
 		}), "019192329c" + h + "a174a16305a1640691930102c3"},
 		"add topic":     {with(KindAddTopic, func(c *Command) { c.Name = "t" }), "019192339b" + h + "a174000000a0"},
+		"report":        {with(KindReport, func(c *Command) { c.Name, c.Member = "g", Member{ID: "a", Joined: 5, Problem: "p"} }), "019192349a" + h + "a167a16105a170"},
 		"remove cursor": {with(KindRemoveCursor, func(c *Command) { c.Name, c.Cursor = "t", &Cursor{Name: "c"} }), "0191922298" + h + "a174a163"},
 		"disk full":     {with(KindDiskFull, func(c *Command) { c.Node.ID = "i" }), "0191922397" + h + "a169"},
 		"put document":  {with(KindPutDocument, func(c *Command) { c.Name, c.Settings, c.Expect = "n", "t", 300 }), "0191922599" + h + "a16ea174cd012c"},

@@ -181,7 +181,13 @@ const (
 	// needs format 9.
 	KindAddTopic Kind = 51
 
-	lastKind = KindAddTopic
+	// KindReport is of format 10.  It uses Name, which is the group, and Member's fields ID, Problem and
+	// Joined, where 0 means any incarnation.  It records whether a member is ready by its own account.  A
+	// dead or drained member stays so.  Counts 1 if the member exists.  It may be a step of KindTransact,
+	// so that a member can join as unready.
+	KindReport Kind = 52
+
+	lastKind = KindReport
 )
 
 // Format is the highest format of the log and of the state that this program knows.  A cluster
@@ -189,8 +195,9 @@ const (
 // rolling upgrade an older node never meets data that it cannot read.
 //
 // Besides KindAddTopic, format 9 allows a new kind of record in the logs of replicated objects.
-// It also changes which segments a size limit drops, see sparingFormat.
-const Format = 9
+// It also changes which segments a size limit drops, see sparingFormat.  Besides KindReport, format 10
+// remembers more ids of events, see olderIDsFormat.
+const Format = 10
 
 // MinFormat is the lowest format with which the services of a node work.  The state machine itself
 // knows all formats, because it replays the logs of older releases.
@@ -199,6 +206,8 @@ const MinFormat = 9
 // Format returns the format that a state must have to take commands of this kind.
 func (k Kind) Format() uint8 {
 	switch {
+	case k >= KindReport:
+		return readinessFormat
 	case k >= KindAddTopic:
 		return 9
 	case k >= KindAppendDelayed:

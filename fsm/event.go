@@ -21,7 +21,7 @@ type Event struct {
 // NewEvent is an event that is to be appended to a topic.
 type NewEvent struct {
 	// ID is the event's idempotency key: an event whose ID the topic has seen is not stored again.
-	// The state remembers the latest 262,144 ids across all topics.
+	// The state remembers a bounded number of ids, see eventIDs.
 	ID   string
 	Key  string
 	Data []byte // not copied

@@ -86,9 +86,8 @@ func dump(v *View) string {
 	for t := range v.Topics("") {
 		dumpTopic(&b, t, slices.Collect(t.Segments(0)), slices.Collect(t.Cursors()))
 	}
-	for _, key := range v.eventIDs.queue.all() {
-		number, _ := v.eventIDs.byID.get(key)
-		fmt.Fprintf(&b, "event %q is %d\n", key, number)
+	for id := range v.eventIDs.all() {
+		fmt.Fprintf(&b, "event %q is %d\n", id.key, id.number)
 	}
 	for id := range v.full.all() {
 		fmt.Fprintf(&b, "full %q\n", id)

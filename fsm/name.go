@@ -52,6 +52,9 @@ type Member struct {
 	// AliveSince is the revision since which the member has been continuously alive.  A suspect
 	// keeps the value from before the verdict.
 	AliveSince uint64
+	// Problem is why the member's own health check fails, or empty.  It outlasts a verdict of death and a
+	// drain, after which the member is unready again.  The history may lack it.
+	Problem string
 }
 
 // Primary returns the active member, if any member of the group requests active/standby.  It is the

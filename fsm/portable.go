@@ -12,7 +12,8 @@ func (v *View) Portable() *View {
 	next := *v
 	// Each format needs a step here.  Without one the state keeps its format, and nothing is lost.
 	// Formats 4 to 7 and 9 added no records to snapshots.  Those of format 8 only describe single events.
-	if next.format >= 4 && next.format <= 9 {
+	// Format 10 added ids of events, and [Member].Problem, which each running member reports again.
+	if next.format >= 4 && next.format <= 10 {
 		next.format = portableFormat
 	}
 	return &next

@@ -12,7 +12,7 @@ package fsm
 //
 //	head          with the numbers of entries, groups, nodes and sessions
 //	entries
-//	groups        each followed by its members, which have more fields since version 3
+//	groups        each followed by its members, which have more fields since versions 3, 5 and 14
 //	nodes         with names since version 4
 //	sessions      each followed by its results
 //	subscribers   since version 2: their number and version, then each of them
@@ -22,18 +22,18 @@ package fsm
 //	locks         each followed by its claims
 //	history       its floor and length, then each change
 //	topics        since version 6: the numbers of topics, ids and full nodes, then each topic, followed by
-//	              its segments and cursors, then the ids of the latest events, then the full nodes
+//	              its segments and cursors, then the ids of events, then the full nodes
 //	documents     since version 7: their number, then each of them
 //	jobs          since version 12: the schedules and dead letters, see snapshot_jobs.go
 //
 // A state of format 0 is written as version 4, one of format 1 as version 5, and so on.
 // Versions 8 to 11 have the records of version 7, and mark formats 4 to 7.
-// Version 13 has the records of version 12, and marks format 9.
+// Version 13 has the records of version 12, and marks format 9.  Version 14 may have more ids.
 //
 // Records of one kind are in the order of their keys.
 const (
 	snapshotMagic   = "pyrofsm"
-	snapshotVersion = 13 // versions 1 to 12 can be read too
+	snapshotVersion = 14 // versions 1 to 13 can be read too
 
 	versionOfFormat0 = 4 // each later format has the next version
 )
@@ -92,8 +92,16 @@ func codeGroup(c coder, g *groupRecord) {
 	c.uint(&g.members)
 }
 
-func codeMember(c coder, m *Member) {
-	codeMemberFields(c, m, 12)
+func codeReportingMember(c coder, m *Member) {
+	codeLeasedMember(c, m, 13)
+	c.str(&m.Problem)
+}
+
+// codeMember is for the history.  Stored data: it is also for the groups of versions 5 to 13.
+func codeMember(c coder, m *Member) { codeLeasedMember(c, m, 12) }
+
+func codeLeasedMember(c coder, m *Member, n int) {
+	codeMemberFields(c, m, n)
 	c.bool(&m.Primary)
 	c.uint(&m.AliveSince)
 	c.str(&m.Lease)

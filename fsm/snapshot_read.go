@@ -45,9 +45,12 @@ func (sr *snapshotReader) corrupt(format string, args ...any) {
 
 func (sr *snapshotReader) view() *View {
 	version := sr.readStart()
-	sr.codeEntry, sr.codeMember, sr.codeNode, sr.codeResult = codeEntry, codeMember, codeNode, codeResult
+	sr.codeEntry, sr.codeMember, sr.codeNode, sr.codeResult = codeEntry, codeReportingMember, codeNode, codeResult
 	sr.codeSubscriber, sr.codeCursor = codeSubscriber, codeCursor
 	// Stored data: the records of earlier versions have fewer fields, and some kinds of them are missing.
+	if version < 14 {
+		sr.codeMember = codeMember
+	}
 	if version < 7 {
 		sr.codeSubscriber, sr.codeCursor = codeSubscriber6, codeCursor6
 	}
@@ -411,17 +414,31 @@ func (sr *snapshotReader) topics(v *View) {
 	var h topicsHead
 	get(sr, codeTopicsHead, &h)
 	v.topics = readTree(sr, h.topics, sr.topic)
-	v.eventIDs.last = h.lastID
-	v.eventIDs.queue = readTree(sr, h.ids, func() (uint64, string) {
-		var x eventIDRecord
-		get(sr, codeEventID, &x)
-		v.eventIDs.byID = v.eventIDs.byID.put(x.key, x.number)
-		return x.place, x.key
-	})
+	v.eventIDs = sr.eventIDs(&h, v.format)
 	v.full = readTree(sr, h.full, func() (id string, _ struct{}) {
 		get(sr, codeID, &id)
 		return id, struct{}{}
 	})
+}
+
+func (sr *snapshotReader) eventIDs(h *topicsHead, format uint8) eventIDs {
+	ids := eventIDs{last: h.lastID}
+	ids.edit(editBuild) // no view has these trees yet
+	var previous uint64
+	for range h.ids {
+		var x eventIDRecord
+		get(sr, codeEventID, &x)
+		if sr.err == nil && x.place <= previous {
+			sr.corrupt("place %d of an id after %d", x.place, previous)
+		}
+		if sr.err != nil {
+			break
+		}
+		ids.put(x.place, x.key, x.number, format)
+		previous = x.place
+	}
+	ids.edit(0)
+	return ids
 }
 
 func (sr *snapshotReader) topic() (string, *Topic) {

@@ -98,7 +98,7 @@ func (s *sharer) member(m *Member) {
 	if m.ByTag {
 		s.currentEntry(m.ID)
 	}
-	s.text(&m.ID, &m.URI, &m.Zone, &m.Lease, &m.Reason)
+	s.text(&m.ID, &m.URI, &m.Zone, &m.Lease, &m.Reason, &m.Problem)
 }
 
 func (s *sharer) claim(c *Claim) {

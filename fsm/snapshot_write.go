@@ -16,8 +16,11 @@ func (v *View) Persist(w io.Writer) error {
 	sw := &snapshotWriter{w: bufio.NewWriterSize(io.MultiWriter(sum, w), 64<<10), sum: sum, enc: newEncoder()}
 	sw.write([]byte(snapshotMagic))
 	sw.write([]byte{v.format + versionOfFormat0})
-	entry, member, result, subscriber, cursor := codeEntry, codeMember, codeResult, codeSubscriber, codeCursor
+	entry, member, result, subscriber, cursor := codeEntry, codeReportingMember, codeResult, codeSubscriber, codeCursor
 	// Stored data: a node can take a snapshot of an old directory before the format rises.
+	if !v.KeepsReadiness() {
+		member = codeMember
+	}
 	if v.format < 3 {
 		subscriber, cursor = codeSubscriber6, codeCursor6
 	}
@@ -139,7 +142,7 @@ func (v *View) persistDocuments(sw *snapshotWriter) {
 }
 
 func (v *View) persistTopics(sw *snapshotWriter, cursor func(coder, *Cursor)) {
-	put(sw, codeTopicsHead, &topicsHead{uint64(v.topics.len()), uint64(v.eventIDs.queue.len()), v.eventIDs.last, uint64(v.full.len())})
+	put(sw, codeTopicsHead, &topicsHead{uint64(v.topics.len()), uint64(v.eventIDs.latest.len() + v.eventIDs.olderCount), v.eventIDs.last, uint64(v.full.len())})
 	for _, t := range v.topics.all() {
 		put(sw, codeTopic, &topicRecord{*t, uint64(t.segments.len()), uint64(t.cursors.len())})
 		for _, s := range t.segments.all() {
@@ -149,9 +152,8 @@ func (v *View) persistTopics(sw *snapshotWriter, cursor func(coder, *Cursor)) {
 			put(sw, cursor, c)
 		}
 	}
-	for place, key := range v.eventIDs.queue.all() {
-		number, _ := v.eventIDs.byID.get(key)
-		put(sw, codeEventID, &eventIDRecord{place, number, key})
+	for id := range v.eventIDs.all() {
+		put(sw, codeEventID, &id)
 	}
 	for id := range v.full.all() {
 		put(sw, codeID, &id)

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"iter"
 	"slices"
-	"strconv"
 	"time"
 )
 
@@ -115,29 +114,6 @@ func (t *Topic) Expired(now int64) bool {
 	}
 	_, s := t.segments.first()
 	return now-s.Ended >= int64(t.Limits.Age)
-}
-
-// eventIDs holds the idempotency keys of the latest events, across all topics.
-type eventIDs struct {
-	byID  tree[string, uint64] // event offsets, keyed by idKey
-	queue tree[uint64, string]
-	last  uint64 // the latest key assigned in queue
-}
-
-// maxEventIDs is part of the state machine, like the bounds of sessions.
-const maxEventIDs = 1 << 18
-
-func idKey(topic uint64, id string) string { return strconv.FormatUint(topic, 36) + " " + id }
-
-func (x *eventIDs) add(key string, number uint64) {
-	x.last++
-	x.byID = x.byID.put(key, number)
-	x.queue = x.queue.put(x.last, key)
-	if x.queue.len() > maxEventIDs {
-		oldest, key := x.queue.first()
-		x.queue = x.queue.remove(oldest)
-		x.byID = x.byID.remove(key)
-	}
 }
 
 // Cursor is a durable subscription, which the members of a consumer group share.  It records which

@@ -12,8 +12,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/pyro-cluster/pyro-cluster/internal/testutil/tier"
 )
 
 // twinTopic is a topic of the twin, with all its events.
@@ -333,21 +331,6 @@ func TestParseEvent(t *testing.T) {
 		if e, _, err := ParseEvent(raw); !errors.Is(err, ErrCorrupt) {
 			t.Errorf("%s: got %+v, %v, want ErrCorrupt", name, e, err)
 		}
-	}
-}
-
-// A publisher that repeats an id long after the first time adds another event: the state forgets.
-func TestEventIDsAreBounded(t *testing.T) {
-	tier.Long(t)
-	t.Parallel()
-	var x eventIDs
-	for n := range uint64(maxEventIDs + 2) {
-		x.add(fmt.Sprint(n), n)
-	}
-	_, first := x.byID.get("1")
-	number, last := x.byID.get(fmt.Sprint(maxEventIDs + 1))
-	if x.byID.len() != maxEventIDs || first || !last || number != maxEventIDs+1 {
-		t.Errorf("%d ids; the second is there: %t; the last: %t, %d", x.byID.len(), first, last, number)
 	}
 }
 

@@ -19,7 +19,8 @@ type txn struct {
 func (t *txn) edit(mark uint64) {
 	t.entries.edit, t.groups.edit = mark, mark
 	t.sessions.byID.edit, t.sessions.queue.edit = mark, mark
-	t.topics.edit, t.eventIDs.byID.edit, t.eventIDs.queue.edit = mark, mark, mark
+	t.topics.edit = mark
+	t.eventIDs.edit(mark)
 }
 
 // note records a change of the current command.

@@ -59,11 +59,10 @@ func (v *View) withEmptyTopics(selects func(*Topic) bool) *View {
 	}
 	slices.Sort(keptPrefixes)
 	next.eventIDs = eventIDs{}
-	for _, key := range v.eventIDs.queue.all() {
-		prefix := key[:strings.IndexByte(key, ' ')+1]
-		if _, isKept := slices.BinarySearch(keptPrefixes, prefix); isKept {
-			number, _ := v.eventIDs.byID.get(key)
-			next.eventIDs.add(key, number)
+	for id := range v.eventIDs.all() {
+		if _, isKept := slices.BinarySearch(keptPrefixes, idPrefix(id.key)); isKept {
+			next.eventIDs.last++
+			next.eventIDs.put(next.eventIDs.last, id.key, id.number, v.format)
 		}
 	}
 	return &next

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
@@ -28,6 +29,8 @@ type JoinOptions struct {
 	// Lease, if not nil, removes the member when it ends.  Otherwise the member stays until it
 	// leaves, or has been dead long enough for the name server to remove it.
 	Lease *Lease
+
+	checks *readiness // of [Serve]; nil if the member is always ready
 }
 
 // Join adds an object to a group and returns the member's id.  The first member creates the group.
@@ -44,6 +47,10 @@ func (c *Client) Join(ctx context.Context, group string, uri python.URI, opts Jo
 }
 
 func (c *Client) join(ctx context.Context, group string, uri python.URI, opts JoinOptions) (member string, err error) {
+	if problem := opts.checks.currentProblem(); problem != "" {
+		ctx = core.WithAnnotation(ctx, protocol.UnreadyAnnotation, []byte(problem))
+		defer opts.checks.isListedUnready.Store(true)
+	}
 	style := ""
 	if opts.Primary {
 		style = protocol.StylePrimary

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
@@ -28,14 +29,24 @@ type readiness struct {
 	uris   map[string]python.URI // member URIs, keyed by group
 	logger *slog.Logger
 
-	running         chan string // gets the problem of the check in progress; nil if there is none
-	problem         string      // why the members are unready; empty if they are ready
-	unreported      bool        // the last report failed
-	isListedUnready bool        // the nodes may have a problem on record
+	running    chan string // gets the problem of the check in progress; nil if there is none
+	unreported bool        // the last report failed
+
+	// Joins use these too.
+	problem         atomic.Value // a string: why the members are unready; empty if they are ready
+	isListedUnready atomic.Bool  // the nodes may have a problem on record
+}
+
+// currentProblem returns why the members are unready, or "".  r may be nil.
+func (r *readiness) currentProblem() (problem string) {
+	if r != nil {
+		problem, _ = r.problem.Load().(string)
+	}
+	return problem
 }
 
 // start reports the last check, and keeps checking and reporting until stop is called.  Every result
-// is reported, because a member that joins again counts as ready.
+// is reported, because nodes with an older log format list a member as ready when it joins.
 func (r *readiness) start(ctx context.Context) (stop func()) {
 	r.report(ctx)
 	ctx, cancel := context.WithCancel(ctx)
@@ -66,15 +77,15 @@ func (r *readiness) check(ctx context.Context) {
 		problem = errHealthTimeout.Error()
 	case <-ctx.Done():
 	}
-	switch {
+	switch before := r.currentProblem(); {
 	case ctx.Err() != nil:
 		return
-	case problem != "" && r.problem == "":
+	case problem != "" && before == "":
 		r.logger.Warn("the health check fails", slog.String("error", problem))
-	case problem == "" && r.problem != "":
+	case problem == "" && before != "":
 		r.logger.Info("the health check passes again")
 	}
-	r.problem = problem
+	r.problem.Store(problem)
 }
 
 var errHealthTimeout = fmt.Errorf("the health check takes more than %v", healthTimeout)
@@ -109,12 +120,13 @@ func (r *readiness) run(ctx context.Context, result chan<- string) {
 
 // report sends r.problem for each member, and warns when that begins to fail.
 func (r *readiness) report(ctx context.Context) {
-	if r.health == nil && r.problem == "" && !r.isListedUnready {
+	problem, wasListedUnready := r.currentProblem(), r.isListedUnready.Swap(false)
+	if r.health == nil && problem == "" && !wasListedUnready {
 		return
 	}
 	var failed error
 	for group, uri := range r.uris {
-		if err := r.ns.callPeriodic(ctx, "report", nil, group, uri.String(), map[string]any{"unready": r.problem}); err != nil {
+		if err := r.ns.callPeriodic(ctx, "report", nil, group, uri.String(), map[string]any{"unready": problem}); err != nil {
 			failed = err
 		}
 	}
@@ -122,5 +134,7 @@ func (r *readiness) report(ctx context.Context) {
 		r.logger.Warn("the health check has no effect: its result cannot be reported", slog.Any("error", failed))
 	}
 	r.unreported = failed != nil
-	r.isListedUnready = r.problem != "" || r.unreported
+	if problem != "" || r.unreported {
+		r.isListedUnready.Store(true)
+	}
 }

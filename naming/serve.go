@@ -214,20 +214,21 @@ func publish(ctx context.Context, ns *Client, guarded *guard.Guard, objects map[
 		}
 		return withdraw, nil
 	}
+	var checks *readiness
+	if opts.Health != nil || guarded != nil {
+		checks = &readiness{health: opts.Health, guard: guarded, ns: ns, uris: uris, logger: opts.logger()}
+		checks.check(ctx) // the join carries the first result
+	}
 	members := make(map[string]newMember, len(uris))
 	for name, uri := range uris {
 		m := newMember{uri, *opts.Group}
+		m.checks = checks
 		if m.Contract == nil {
 			if m.Contract, err = contractOfObject(objects[name], options[name]); err != nil {
 				return withdraw, fmt.Errorf("naming: serve %q: %w", name, err)
 			}
 		}
 		members[name] = m
-	}
-	var checks *readiness
-	if opts.Health != nil || guarded != nil {
-		checks = &readiness{health: opts.Health, guard: guarded, ns: ns, uris: uris, logger: opts.logger()}
-		checks.check(ctx) // check before joining, since a new member counts as ready until it reports
 	}
 	if opts.Group.Lease == nil && opts.TTL >= 0 {
 		leave, err = joinWithLease(ctx, ns, members, opts.TTL)

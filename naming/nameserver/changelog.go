@@ -190,6 +190,8 @@ func (s *Server) changed(ctx context.Context, c *fsm.Command, r *fsm.Result) {
 	case fsm.KindHealth: // a member reports its own readiness
 		v := c.Verdicts[0]
 		action, attrs, counts = "report", []slog.Attr{slog.String("group", v.Group), slog.String("member", v.Member), slog.Bool("ready", v.Health == fsm.Alive)}, true
+	case fsm.KindReport:
+		action, attrs, counts = "report", []slog.Attr{slog.String("group", c.Name), slog.String("member", c.Member.ID), slog.Bool("ready", c.Member.Problem == "")}, true
 	case fsm.KindGrantLease:
 		action, attrs = "grant", []slog.Attr{slog.String("lease", c.Lease.ID), slog.Duration("ttl", c.Lease.TTL)}
 	case fsm.KindEndLeases:

@@ -57,6 +57,9 @@ func (s *Server) join(ctx context.Context, args []any) (any, error) {
 			return nil, err
 		}
 	}
+	if c, err = s.withProblem(ctx, c, group, m.ID); err != nil {
+		return nil, err
+	}
 	r, err := s.apply(ctx, withLease(lease, c))
 	switch {
 	case err != nil:

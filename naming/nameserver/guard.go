@@ -116,7 +116,7 @@ func (r authorizer) permit(ctx context.Context, c *fsm.Command) error {
 				return err
 			}
 		}
-	case fsm.KindJoin, fsm.KindJoinPrimary, fsm.KindLeave, fsm.KindDrainMember, fsm.KindResumeMember:
+	case fsm.KindJoin, fsm.KindJoinPrimary, fsm.KindLeave, fsm.KindReport, fsm.KindDrainMember, fsm.KindResumeMember:
 		return r.Check(ctx, registerAction, c.Name)
 	case fsm.KindLeaveDead:
 		for i := range c.Verdicts {

@@ -330,6 +330,9 @@ func TestConditions(t *testing.T) {
 		"a hold below the lowest format, which has no effect": {func(n *fakeNode) {
 			n.opts.HoldsFormat, n.view = true, stateOfFormat(n.t, fsm.MinFormat-1)
 		}, "", 0, ""},
+		"a hold of the last release's format": {func(n *fakeNode) {
+			n.opts.HoldsFormat, n.view = true, stateOfFormat(n.t, fsm.MinFormat)
+		}, diagnosis.FormatHeld, 0, "without --hold-format"},
 		"a hold of the newest format": {func(n *fakeNode) { n.opts.HoldsFormat = true }, "", 0, ""},
 		"a loopback member":           {deadOnLoopback("n1:9090"), diagnosis.LoopbackMember, 0, "in Go, listen there or set Advertise"},
 		"all on one machine":          {deadOnLoopback("127.0.0.1:9090"), "", 0, ""},
@@ -419,9 +422,7 @@ func TestConditions(t *testing.T) {
 		})
 	}
 	for _, k := range diagnosis.Kinds {
-		// A node can hold a format only if it knows a newer one than the lowest.
-		isImpossible := k.Name == diagnosis.FormatHeld && fsm.Format == fsm.MinFormat
-		if !covered[k.Name] && !isImpossible {
+		if !covered[k.Name] {
 			t.Errorf("no row for %s", k.Name)
 		}
 	}

@@ -36,6 +36,10 @@ const StylePrimary = "primary"
 // ReasonAnnotation carries the reason for a write, as UTF-8 text.  The history records it.
 const ReasonAnnotation = "PCRS"
 
+// UnreadyAnnotation carries, as UTF-8 text, why the member that a call of join adds is not ready.  It
+// is no parameter, because nodes of 0.10 would refuse that.
+const UnreadyAnnotation = "PCUR"
+
 // ListAnnotation asks members and members_after for a delta.  It carries the token of the list that the
 // client has, and is empty if it has none.
 const ListAnnotation = "PCML"

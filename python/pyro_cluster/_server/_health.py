@@ -89,8 +89,10 @@ class CheckedMember:
         self._may_be_listed_unready = False
 
     def join(self, lease: str) -> None:
-        self._member.join(lease)
-        if (problem := self._problem()) is not None:
+        problem = self._problem()
+        self._may_be_listed_unready |= bool(problem)
+        self._member.join(lease, problem)
+        if problem is not None:  # Nodes with an older log format list each new member as ready.
             self._report(problem)
 
     def check(self) -> Standing:

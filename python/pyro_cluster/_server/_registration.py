@@ -16,6 +16,7 @@ from typing import NamedTuple, Protocol
 import Pyro5.errors
 
 from .._client._core import Client
+from .._codec import _annotations
 from .._codec._codes import Code, code_of
 from .._io._runtime import run
 from .._services._lease import Lease
@@ -71,12 +72,13 @@ class GroupMember:
     id: str | None  # None means that the URI is the id.
     _kind_checked_at: float = field(default=-math.inf, init=False)
 
-    def join(self, lease: str) -> None:
+    def join(self, lease: str, problem: str | None = None) -> None:
+        annotations = {_annotations.UNREADY: problem.encode(errors="replace")} if problem else None
         self._kind_checked_at = -math.inf
         args = self.name, self.uri, self.id, self.zone, self.weight, "", lease, self.contract, self.new_contract
         while True:
             try:
-                run(self.client.write("join", *args))
+                run(self.client.write("join", *args, annotations=annotations))
                 return
             except Pyro5.errors.NamingError as error:
                 if code_of(error) == Code.CONTRACT_MISMATCH:

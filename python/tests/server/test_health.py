@@ -84,3 +84,14 @@ def test_a_check_that_comes_after_the_shutdown_starts_no_loop():
     runner.close()
     with pytest.raises(RuntimeError, match="has stopped"):
         runner.run(lambda _: unhealthy(), None)
+
+
+def test_a_member_that_was_never_healthy_is_never_listed_as_ready(shared_cluster):
+    with (
+        pc.connect(shared_cluster.address) as cluster,
+        cluster.watch("health.cold") as changes,
+        pc.Server("health.cold", [], cluster=shared_cluster.address, health=lambda: False),
+    ):
+        joined, _contract, suspected = next(changes), next(changes), next(changes)
+    assert (joined.action, suspected.action) == ("joined", "suspected")
+    assert joined.revision == suspected.revision

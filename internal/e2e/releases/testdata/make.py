@@ -118,6 +118,9 @@ def store_names(r: Release, part: str) -> None:
     r.run("ns", "join", f"{part}-group", "PYRO:a@./u:a.sock", "--member", "a", "--zone", "east", "--weight", "3")
     r.run("ns", "join", f"{part}-group", "PYRO:b@./u:b.sock", "--member", "b")
     r.run("ns", "set-metadata", f"{part}-group", "owner:sales")
+    if (r.source / "fsm/readiness.go").exists():
+        with r.proxy("Pyro.NameServer") as ns:
+            ns.report(f"{part}-group", "b", {"unready": "loading"})
     with r.proxy("Pyro.EventService") as events:
         events.subscribe(f"{part}.news", f"PYRO:{part}@localhost:1")
 
