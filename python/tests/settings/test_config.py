@@ -379,7 +379,7 @@ def test_a_server_enforces_configured_tls(monkeypatch, caplog):
         with pc.connect(local.address, tls=config.client_tls(), timeout=60) as cluster:
             assert_enforced(tls=config.server_tls())
             assert "plain text" not in caplog.text
-            with pc.Server("vault", Vault(), cluster=cluster, drain_timeout=0):
+            with pc.Server("vault", Vault(), cluster=cluster, drain_timeout=0, acl=False):
                 assert "plain text" in caplog.text
 
 
