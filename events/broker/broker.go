@@ -12,6 +12,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/jobview"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/outcomes"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/varint"
 )
 
 // ObjectID, "Pyro.EventService", is the id under which a daemon registers [Broker.Servant].
@@ -71,6 +72,7 @@ func (b *Broker) Run(ctx context.Context, c Cluster) error {
 	b.ctx, b.cluster, b.self = inner, c, c.ID()
 	b.wg.Go(func() { b.callbacks.follow(b.feed.begin) })
 	b.wg.Go(b.callbacks.reassign)
+	b.wg.Go(b.peers.findStalls)
 	b.wg.Go(b.changes.follow)
 	b.wg.Go(b.feed.follow)
 	b.wg.Go(func() { b.cursors.follow(b.callbacks.proxy) })
@@ -112,6 +114,15 @@ func (b *Broker) Message(ctx context.Context, from string, body []byte) ([]byte,
 	if len(body) > 0 && body[0] == workRequest {
 		return b.cursors.answerWork(body)
 	}
+	if len(body) == 1 && body[0] == stoppingRequest {
+		return varint.AppendBool(nil, b.callbacks.draining.Load()), nil
+	}
+	if len(body) == 1 && body[0] == removalRequest {
+		return varint.AppendBool(nil, b.callbacks.delaysRemoval()), nil
+	}
+	if len(body) > 0 && (body[0] == askHasWork || body[0] == askMayFinish) {
+		return b.callbacks.receiveQuestion(from, body)
+	}
 	return b.peers.receive(from, body)
 }
 
@@ -128,7 +139,7 @@ func (b *Broker) HandOver(ctx context.Context) {
 
 // Drain prepares a graceful shutdown, and includes [Broker.HandOver]. Streams deliver their queued
 // events and then fail over. Consumer groups get no more jobs from this node. Drain returns when the
-// callbacks are handed over and the running durable ones have returned, or ctx ends.
+// callbacks are handed over and their running calls have returned, or ctx ends.
 func (b *Broker) Drain(ctx context.Context) {
 	if !b.isRunning() {
 		return
@@ -139,6 +150,14 @@ func (b *Broker) Drain(ctx context.Context) {
 	b.streams.drain()
 	b.callbacks.drain(ctx)
 	b.cursors.awaitPushConsumers(ctx)
+}
+
+// Relieve moves the ordinary callbacks away from a node that is about to be removed, and waits for up to
+// 5 s until its calls have returned, or ctx ends. After the removal, the new owners could not ask it.
+func (b *Broker) Relieve(ctx context.Context, node string) {
+	if b.isRunning() {
+		b.callbacks.relieve(ctx, node)
+	}
 }
 
 // Stats returns the current counters and gauges.

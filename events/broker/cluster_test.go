@@ -57,6 +57,7 @@ type FakeNode struct {
 	silent bool       // does not answer, and reaches nobody
 	old    *fsm.View  // all that it knows until it asks the leader; nil if it knows everything
 	leads  bool
+	hangs  bool // answers other nodes, but cannot catch up with the log
 }
 
 // NewFakeCluster starts nodes, of which the first leads. Call it within [synctest.Test]: on a real
@@ -207,11 +208,24 @@ func (n *FakeNode) lag() {
 
 var errSilent = errors.New("no way to the other nodes")
 
-func (n *FakeNode) View(context.Context) (*fsm.View, error) {
+// setHangs makes the node's disk hang, or work again.
+func (n *FakeNode) setHangs(hangs bool) {
+	n.lag()
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.hangs = hangs
+}
+
+func (n *FakeNode) View(ctx context.Context) (*fsm.View, error) {
 	if n.isSilent() {
 		return nil, errSilent
 	}
 	n.mu.Lock()
+	if n.hangs {
+		n.mu.Unlock()
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
 	defer n.mu.Unlock()
 	n.old = nil
 	return n.c.State.View(), nil

@@ -127,7 +127,7 @@ func (cs *pushConsumers) serve(t *fsm.Topic, x *fsm.Cursor, consumers []consumer
 
 	if overdue != nil {
 		report(protocol.ProblemOverdue, "the call of %s for event %d has been running for %v; restart that program if it hangs. "+
-			"If it is already dead and was behind a proxy, close its connection at the proxy",
+			"If it is dead and its proxy leaves new connections open, close its connection at the proxy",
 			overdue.uri, overdue.offset, now.Sub(overdue.calling).Round(time.Second))
 	}
 	if working > 0 {

@@ -14,14 +14,15 @@ import (
 const (
 	handOverTimeout = 2 * time.Second
 	reassignPeriod  = 100 * time.Millisecond
+	drainPoll       = 5 * time.Millisecond
 	maxAssignments  = 1000 // limit per command
 )
 
-// reassign moves the callbacks of unreachable nodes to others, while this node is the leader.
+// reassign moves the callbacks of unreachable and stalled nodes to others, while this node is the leader.
 func (c *callbacks) reassign() {
 	for deadline.WaitTick(c.ctx, c.peers.pollPeriod(reassignPeriod)) {
 		if c.cluster.IsLeader() {
-			c.assign(c.ctx, c.orphans(time.Now()), "its node is unreachable")
+			c.assign(c.ctx, c.orphans(time.Now()), "its node is unreachable or stalled")
 		}
 	}
 }
@@ -36,21 +37,27 @@ func (c *callbacks) subscribers() (subs []fsm.Subscriber) {
 	return subs
 }
 
-// orphans returns the callbacks whose owners are unreachable or removed.
+// orphans returns the callbacks whose owners are unreachable, stalled or removed.
 func (c *callbacks) orphans(now time.Time) []fsm.Subscriber {
 	return slices.DeleteFunc(c.subscribers(), func(sub fsm.Subscriber) bool {
-		return sub.Owner == c.self || c.peers.isAlive(sub.Owner, now)
+		return sub.Owner == c.self || c.peers.keepsCallbacks(sub.Owner, now)
 	})
 }
 
-// assign gives callbacks to the nodes that have the fewest.
+// assign gives callbacks to the nodes that have the fewest, other than their present owners.
 func (c *callbacks) assign(ctx context.Context, subs []fsm.Subscriber, reason string) {
+	if len(subs) == 0 {
+		return
+	}
 	load := c.load()
-	if len(subs) == 0 || len(load) == 0 {
+	for _, sub := range subs {
+		delete(load, sub.Owner)
+	}
+	nodes := slices.DeleteFunc(slices.Sorted(maps.Keys(load)), func(node string) bool { return node != c.self && c.saysYes(ctx, node, stoppingRequest) })
+	if len(nodes) == 0 {
 		return
 	}
 	slices.SortFunc(subs, func(a, b fsm.Subscriber) int { return cmp.Compare(a.URI, b.URI) })
-	nodes := slices.Sorted(maps.Keys(load))
 	for part := range slices.Chunk(subs, maxAssignments) {
 		assignments := make([]fsm.Assignment, len(part))
 		for i, sub := range part {
@@ -69,13 +76,26 @@ func (c *callbacks) assign(ctx context.Context, subs []fsm.Subscriber, reason st
 	}
 }
 
+// stoppingRequest is a one-byte message that asks a node whether it is stopping. Such a node stays
+// reachable while its calls finish, and would take new callbacks down with it.
+const stoppingRequest = 0xd1
+
+// saysYes sends a one-byte request to another node. A slow answer counts as no, and so does an error,
+// with which a node of release 0.10 answers.
+func (c *callbacks) saysYes(ctx context.Context, node string, request byte) bool {
+	ctx, cancel := context.WithTimeout(ctx, suspectAfter)
+	defer cancel()
+	answer, err := c.cluster.Send(ctx, node, []byte{request})
+	return err == nil && isYes(answer)
+}
+
 // load returns the number of callbacks of each node that can take more.
 func (c *callbacks) load() map[string]int {
 	load := map[string]int{}
 	if !c.draining.Load() {
 		load[c.self] = 0
 	}
-	for _, node := range c.peers.reachable() {
+	for _, node := range c.peers.fitOwners() {
 		load[node] = 0
 	}
 	for _, sub := range c.subscribers() {
@@ -111,8 +131,8 @@ func (c *callbacks) handOver(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, handOverTimeout)
 	defer cancel()
-	// Renew the leases first: while they last, the workers can empty their queues even after the
-	// hand-over.
+	// Renew the leases first: while they last, the workers can empty their queues without asking
+	// the new owners.
 	start := time.Now()
 	if view, err := c.cluster.View(ctx); err == nil {
 		for _, w := range workers {
@@ -122,6 +142,10 @@ func (c *callbacks) handOver(ctx context.Context) {
 		}
 	}
 	c.assign(ctx, subs, "its node stops")
+	// A worker must get no more events once drain has found it idle.
+	if view, err := c.cluster.View(ctx); err == nil {
+		c.peers.waitUntil(ctx, func() bool { return c.peers.subscribersVersion >= view.SubscribersVersion() })
+	}
 }
 
 // markLeaving adds this node's workers to c.leaving. It returns the new ones, with their subscribers.
@@ -138,18 +162,24 @@ func (c *callbacks) markLeaving() (subs []fsm.Subscriber, workers []*worker) {
 	return subs, workers
 }
 
-// drain hands over the callbacks that this node still has. It then waits until the queues of all that
-// it has had are empty, or their leases expire.
+// drain hands over the callbacks that this node still has. It then waits until none of its workers
+// has work, or ctx ends. The new owners wait for that too, and queue the later events meanwhile.
 func (c *callbacks) drain(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, handOverTimeout)
-	defer cancel()
 	c.handOver(ctx)
-	c.router.mu.Lock()
-	workers := slices.Collect(maps.Keys(c.leaving))
-	c.router.mu.Unlock()
-	for _, w := range workers {
-		w.drained(ctx)
+	for _, w := range c.runningWorkers() {
+		for w.hasWork() {
+			if !deadline.Sleep(ctx, drainPoll) {
+				return
+			}
+		}
 	}
+}
+
+// runningWorkers returns the workers, with those that finish after a move.
+func (c *callbacks) runningWorkers() []*worker {
+	c.router.mu.Lock()
+	defer c.router.mu.Unlock()
+	return slices.Concat(slices.Collect(maps.Values(c.running))...)
 }
 
 func (c *callbacks) workers() (workers []*worker) {

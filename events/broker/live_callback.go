@@ -48,7 +48,7 @@ func (cb *callback) miss(l loss) {
 
 func (cb *callback) isFull() bool { return cb.worker != nil && cb.worker.queue.isFull() }
 
-// release closes the worker's queue. The worker delivers the queued events while its lease lasts.
+// release closes the worker's queue. The worker delivers the queued events while it has a lease.
 func (cb *callback) release() {
 	if cb.worker != nil {
 		cb.worker.queue.end("")
@@ -67,11 +67,15 @@ type callbacks struct {
 
 	// The router's lock guards what follows.
 	all     map[string]*callback // keyed by URI
+	running map[string][]*worker // by URI and oldest first, with those that finish after a move
 	leaving map[*worker]bool     // the workers whose callbacks this node has tried to hand over
+
+	removalBegan time.Time // see delaysRemoval
 }
 
 func newCallbacks(r *router, p *peers, proxy core.ProxyOptions) *callbacks {
-	return &callbacks{router: r, peers: p, proxy: proxy, changed: make(chan struct{}, 1), all: map[string]*callback{}, leaving: map[*worker]bool{}}
+	return &callbacks{router: r, peers: p, proxy: proxy, changed: make(chan struct{}, 1), all: map[string]*callback{},
+		running: map[string][]*worker{}, leaving: map[*worker]bool{}}
 }
 
 // follow keeps the callbacks and the links to other nodes in sync with the replicated state. It
@@ -205,7 +209,7 @@ func (c *callbacks) takeOver(cb *callback, moved, first bool) {
 		return
 	}
 	now := time.Now()
-	w := &worker{host: c.host, uri: uri, queue: newQueue(policyOf(cb.sub), cb.sub.Queue, c.drop), begin: now, modified: cb.sub.Modified}
+	w := &worker{host: c.host, siblings: c, assigned: cb.sub.Assigned, uri: uri, queue: newQueue(policyOf(cb.sub), cb.sub.Queue, c.drop), modified: cb.sub.Modified}
 	w.by.Store(new(cb.sub.By))
 	w.topic.Store(new(""))
 	w.proxy = w.newProxy(uri, c.proxy, cb.sub.Serializer, func() bool {
@@ -215,9 +219,25 @@ func (c *callbacks) takeOver(cb *callback, moved, first bool) {
 	case first:
 		w.queue.miss(loss{gap: "its node was restarted"})
 	case moved && cb.sub.Previous != "":
-		w.begin = now.Add(takeoverDelay)
+		w.hasPredecessor = true
+		w.begin, w.lendsUntil = now.Add(takeoverDelay), now.Add(backlogTimeout)
 		w.queue.miss(loss{gap: "its node " + cb.sub.Previous + " was lost"})
 	}
 	cb.worker = w
-	c.wg.Go(w.run)
+	c.running[uri.String()] = append(c.running[uri.String()], w)
+	c.wg.Go(func() {
+		w.run()
+		c.forget(w)
+	})
+}
+
+// forget removes a worker that has ended.
+func (c *callbacks) forget(w *worker) {
+	c.router.mu.Lock()
+	defer c.router.mu.Unlock()
+	uri := w.uri.String()
+	c.running[uri] = slices.DeleteFunc(c.running[uri], func(other *worker) bool { return other == w })
+	if len(c.running[uri]) == 0 {
+		delete(c.running, uri)
+	}
 }

@@ -19,9 +19,9 @@ import (
 const (
 	// ownerLease is how long a node may begin calls of a callback after a linearizable read has
 	// confirmed that it is the owner. A node that takes over first waits for takeoverDelay, which is
-	// longer, so only a call that is already running can overlap with those of the new owner. This is a
-	// lease as in Ongaro, "Consensus: Bridging Theory and Practice", section 6.4.1: it assumes only
-	// bounded clock drift.
+	// longer, so only a call that is already running can overlap with those of the new owner; see
+	// awaitPredecessors for that. This is a lease as in Ongaro, "Consensus: Bridging Theory and
+	// Practice", section 6.4.1: it assumes only bounded clock drift.
 	ownerLease    = 500 * time.Millisecond
 	takeoverDelay = 650 * time.Millisecond
 )
@@ -38,6 +38,9 @@ type fence struct {
 	hasIdentified atomic.Bool // they did so when the latest connection was made
 	isGuarded     atomic.Bool // the server of the latest connection enforces the ACL
 
+	dials        *tcpdial.Recorder // makes the connections for calls
+	probeOptions core.ProxyOptions // for connections that carry no call, and so need no lease and no token
+
 	uncheckedAt time.Time // the latest failure that may have been this node's own; see isExcused
 }
 
@@ -45,6 +48,17 @@ type fence struct {
 // each call gets an answer, so that the fence can tell where a request begins.
 func (f *fence) newProxy(uri python.URI, opts core.ProxyOptions, serializer string, mayIdentify func() bool) *core.Proxy {
 	f.mayIdentify = mayIdentify
+	if opts.Dial == nil {
+		opts.Dial = tcpdial.Sequential
+	}
+	opts.Serializer = serializer
+	opts.Plain, opts.AwaitOneway = true, true
+	opts.ConnectTimeout = connectTimeout
+	opts.MaxConns, opts.MaxIdle = 0, 1
+	f.dials = tcpdial.NewRecorder(opts.Dial)
+	f.probeOptions = opts
+	f.probeOptions.ServerToken = nil
+
 	opts.ConnectAnnotations = core.Annotations{servertoken.GreetingRequest: {}}
 	opts.ValidateHandshake = func(answer any) error {
 		f.isGuarded.Store(answer == any(servertoken.Greeting))
@@ -60,11 +74,7 @@ func (f *fence) newProxy(uri python.URI, opts core.ProxyOptions, serializer stri
 			return ownToken(uri)
 		}
 	}
-	opts.Serializer = serializer
-	opts.Plain, opts.AwaitOneway = true, true
-	opts.ConnectTimeout = connectTimeout
-	opts.MaxConns, opts.MaxIdle = 0, 1
-	opts.Dial = f.fenced(opts.Dial)
+	opts.Dial = f.dial
 	return core.NewProxy(uri, opts)
 }
 
@@ -77,7 +87,7 @@ func (f *fence) call(ctx context.Context, callback *core.Proxy, method string, a
 	}
 	f.inflight.Add(1)
 	defer f.inflight.Add(-1)
-	err := callback.Call(ctx, method, nil, args...)
+	err := f.whileAlive(ctx, callback, func(ctx context.Context) error { return callback.Call(ctx, method, nil, args...) })
 	if resultOf(err) == callbackRaised {
 		f.hasRaised.Store(true)
 	}
@@ -90,7 +100,7 @@ func (f *fence) call(ctx context.Context, callback *core.Proxy, method string, a
 // instance. It has no deadline, since a busy daemon would answer the next call no sooner.
 func (f *fence) checkConnection(ctx context.Context, callback *core.Proxy) {
 	if f.hasRaised.Swap(false) {
-		_ = callback.Ping(ctx) // If it fails, the next call connects again.
+		_ = f.whileAlive(ctx, callback, callback.Ping) // If it fails, the next call connects again.
 	}
 }
 
@@ -130,25 +140,18 @@ func (f *fence) lease(at time.Time) {
 	f.until.Store(&until)
 }
 
-// fenced wraps a dialer so that its connections reject a call once the lease has expired. The
-// process may have been paused between the check and the call, and another node may own the
-// callback by now.
-func (f *fence) fenced(dial func(context.Context, string, string) (net.Conn, error)) func(context.Context, string, string) (net.Conn, error) {
-	if dial == nil {
-		dial = tcpdial.Sequential
+// dial returns a connection that rejects a call once the lease has expired. The process may have been
+// paused between the check and the call, and another node may own the callback by now.
+func (f *fence) dial(ctx context.Context, network, address string) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout) // The handshake may get more time.
+	defer cancel()
+	conn, err := f.dials.Dial(ctx, network, address)
+	f.accepts.Store(err == nil)
+	f.isUnchecked.Store(mayBeOwnFault(ctx, f.dials, address, err))
+	if err != nil {
+		return nil, err
 	}
-	dials := tcpdial.NewRecorder(dial)
-	return func(ctx context.Context, network, address string) (net.Conn, error) {
-		ctx, cancel := context.WithTimeout(ctx, connectTimeout) // The handshake may get more time.
-		defer cancel()
-		conn, err := dials.Dial(ctx, network, address)
-		f.accepts.Store(err == nil)
-		f.isUnchecked.Store(mayBeOwnFault(ctx, dials, address, err))
-		if err != nil {
-			return nil, err
-		}
-		return &fencedConn{Conn: conn, fence: f}, nil
-	}
+	return &fencedConn{Conn: conn, fence: f}, nil
 }
 
 // mayBeOwnFault reports whether a dial has failed in a way that says nothing about the callback.

@@ -53,6 +53,7 @@ type peer struct {
 	connected     bool
 	failingSince  time.Time       // zero if it is reachable, or was never contacted
 	suspect       bool            // briefly unreachable, so nobody waits for it
+	isStalled     bool            // it answers but cannot follow the log, so it gets no callbacks; only the leader finds that out
 	ackedInterest uint64          // version of this node's interest that it has
 	blocked       []topic.Pattern // patterns for which it applies backpressure
 
@@ -165,12 +166,12 @@ func (ps *peers) pollPeriod(period time.Duration) time.Duration {
 	return period
 }
 
-// reachable returns the nodes that replied to the last batch.
-func (ps *peers) reachable() (nodes []string) {
+// fitOwners returns the nodes that replied to the last batch, and are not stalled.
+func (ps *peers) fitOwners() (nodes []string) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	for node, p := range ps.nodes {
-		if p.connected && p.failingSince.IsZero() {
+		if p.connected && p.failingSince.IsZero() && !p.isStalled {
 			nodes = append(nodes, node)
 		}
 	}
@@ -189,12 +190,30 @@ func (ps *peers) count() (n int) {
 	return n
 }
 
-// isAlive reports whether a node is a member that has not been unreachable for reassignAfter.
-func (ps *peers) isAlive(node string, now time.Time) bool {
+// isAliveLocked reports whether the node is a member that has not been unreachable for reassignAfter.
+func (p *peer) isAliveLocked(now time.Time) bool {
+	return p.stop != nil && (p.failingSince.IsZero() || now.Sub(p.failingSince) < reassignAfter)
+}
+
+// alive returns the other nodes that are alive, in the order of their ids.
+func (ps *peers) alive(now time.Time) (nodes []string) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	for node, p := range ps.nodes {
+		if p.isAliveLocked(now) {
+			nodes = append(nodes, node)
+		}
+	}
+	slices.Sort(nodes)
+	return nodes
+}
+
+// keepsCallbacks reports whether a node is alive, and not stalled.
+func (ps *peers) keepsCallbacks(node string, now time.Time) bool {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	p := ps.nodes[node]
-	return p != nil && p.stop != nil && (p.failingSince.IsZero() || now.Sub(p.failingSince) < reassignAfter)
+	return p != nil && p.isAliveLocked(now) && !p.isStalled
 }
 
 // waitUntil returns when done reports true or ctx ends. It calls done with the lock held.

@@ -356,6 +356,12 @@ func (q *queue) setUnreachable(absent bool) {
 	}
 }
 
+func (q *queue) isUnreachable() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.unreachable
+}
+
 // blocks reports whether publishers wait for the queue when it is full.
 func (q *queue) blocks() bool {
 	q.mu.Lock()

@@ -34,14 +34,17 @@ const (
 type worker struct {
 	*host
 	fence
+	succession
+	siblings     *callbacks // the workers of this node
+	assigned     uint64     // [fsm.Subscriber].Assigned, which orders the workers of one callback
 	uri          python.URI
 	queue        *queue
 	proxy        *core.Proxy
-	begin        time.Time   // when the previous owner's lease has expired
 	calling      atomic.Bool // an event has left the queue, and may not have been delivered
 	modified     uint64      // last known revision of the subscription; subscribing again changes it
 	failingSince time.Time   // since when all attempts have failed in a way that ends the subscription; zero if none has
 	retired      bool        // another node has taken over
+	isCutOff     atomic.Bool // it has tried in vain to renew its lease for viewTimeout
 
 	by    atomic.Pointer[[]string] // who subscribed the callback
 	topic atomic.Pointer[string]   // of the latest event, in lower case
@@ -52,14 +55,14 @@ func (w *worker) run() {
 	defer w.calling.Store(false)
 	defer w.queue.discard(dropGone)
 	defer w.proxy.Close()
-	if !deadline.Sleep(w.ctx, time.Until(w.begin)) {
+	if !w.awaitPredecessors() {
 		return
 	}
 	var one [1]*routed
 	var missed loss
 	for w.ctx.Err() == nil {
-		// Set calling before the event leaves the queue. Otherwise drained could see an empty queue
-		// and no call, and return too early.
+		// Set calling before the event leaves the queue. Otherwise hasWork could see an empty queue
+		// and no call.
 		w.calling.Store(true)
 		t := w.queue.take(one[:0], 1, protocol.BatchBytes)
 		w.calling.Store(len(t.events) > 0)
@@ -207,21 +210,26 @@ func (w *worker) record(err error) (again, delivered bool) {
 }
 
 // confirmOwnership renews the lease if necessary, and waits while there is no quorum. It returns
-// false if another node owns the callback, or the broker stops.
+// false if the callback has another worker that no longer waits for this one, or if the broker stops.
 func (w *worker) confirmOwnership() bool {
-	for !w.leased() {
+	if w.leased() {
+		return w.ctx.Err() == nil
+	}
+	defer w.isCutOff.Store(false)
+	for began := time.Now(); !w.leased(); {
 		start := time.Now()
 		ctx, cancel := context.WithTimeout(w.ctx, viewTimeout)
 		view, err := w.cluster.View(ctx)
 		cancel()
 		if err != nil {
+			w.isCutOff.Store(time.Since(began) >= viewTimeout)
 			if !deadline.Sleep(w.ctx, callbackRetry) {
 				return false
 			}
 			continue
 		}
 		sub, ok := view.Subscriber(w.uri.String())
-		if !ok || sub.Owner != w.self {
+		if !ok || (sub.Assigned != w.assigned && !w.mayFinish(sub.Owner)) {
 			w.retired = true
 			return false
 		}
@@ -233,13 +241,11 @@ func (w *worker) confirmOwnership() bool {
 	return w.ctx.Err() == nil
 }
 
-// drained returns when nothing is left to deliver, or ctx ends.
-func (w *worker) drained(ctx context.Context) {
-	for w.queue.waiting() > 0 || w.calling.Load() {
-		if !deadline.Sleep(ctx, 5*time.Millisecond) {
-			return
-		}
-	}
+// hasWork reports whether a call is running, or whether the worker has events and can deliver them.
+func (w *worker) hasWork() bool {
+	hasEvents := w.queue.waiting() > 0 || w.calling.Load()
+	isStuck := w.isCutOff.Load() || w.queue.isUnreachable()
+	return (hasEvents && !isStuck) || w.inflight.Load() > 0
 }
 
 // giveUp records a failure. It ends the subscription if the callback has failed for too long, and reports

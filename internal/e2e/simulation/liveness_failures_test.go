@@ -42,6 +42,11 @@ func (f failure) isUnresolved() bool { return f.isOfDNS() && f.name != nxdomain 
 // isOwnTrouble reports whether the failure may be entirely the fault of the watcher's machine.
 func (f failure) isOwnTrouble() bool { return f.isOwnLimit() || f.isUnresolved() }
 
+// turnsAway reports whether a new connection is refused, or closed at once without an answer.
+func (f failure) turnsAway() bool {
+	return f.name == "relay-closes" || f.name == "relay-resets" || f.errno == syscall.ECONNREFUSED
+}
+
 // allFailures generates the failures, so that none is missing because nobody has thought of it.
 func allFailures() []failure {
 	all := slices.Concat(dnsFailures(), relayFailures())

@@ -81,13 +81,15 @@ var exceptions = []exception{
 		page: "guarantees.md", sentence: "A frozen server behind a firewall that rejects connections keeps its running calls",
 	},
 	{
-		covers: func(c cell) bool { return c.isOf("durable-callback") && c.situation == frozen },
-		page:   "guarantees.md", sentence: "The job of a dead stock callback behind a proxy is not redelivered",
+		covers: func(c cell) bool {
+			return c.isOf("durable-callback") && c.situation == frozen && !c.failure.turnsAway()
+		},
+		page: "guarantees.md", sentence: "A dead stock callback keeps its running call if its proxy leaves new connections open",
 		status: "close its connection at the proxy",
 	},
 	{
-		covers: func(c cell) bool { return c.isOf("callback") && c.situation == frozen },
-		page:   "events-reference.md", sentence: "A node does not check a listener during a call",
+		covers: func(c cell) bool { return c.isOf("callback") && c.situation == frozen && !c.failure.turnsAway() },
+		page:   "guarantees.md", sentence: "A dead stock callback keeps its running call if its proxy leaves new connections open",
 	},
 	{
 		covers: func(c cell) bool { return c.isOf("callback") && c.failure.name == silentRelay },
@@ -189,6 +191,9 @@ func (s *site) checkLostPeer(c cell, w watch) int {
 	allowed := c.watcher.promised + time.Second
 	if c.isOf("prober") && c.failure.name == dnsTimeout {
 		allowed += 3 * time.Second // Each probe first waits a second for DNS.
+	}
+	if c.isOf("callback", "durable-callback") && c.situation == frozen {
+		allowed += 35 * time.Second // The running call is given up first.
 	}
 	ctx, cancel := context.WithTimeout(s.t.Context(), allowed)
 	defer cancel()
@@ -379,6 +384,45 @@ func TestLivenessOfUncheckedCallback(t *testing.T) {
 			time.Sleep(10 * time.Second)
 			if hasArrived := s.first.events.Load() > 0; hasArrived != isKept {
 				t.Errorf("the event has arrived: %v, want %v", hasArrived, isKept)
+			}
+		})
+	}
+}
+
+// TestLivenessOfSlowCallback has a job run for much longer than the node probes its healthy worker.
+func TestLivenessOfSlowCallback(t *testing.T) {
+	troubles := map[string]func(*site){
+		poolIsFull: func(s *site) { s.fillPool(s.first) },
+		draining:   func(s *site) { s.running.Go(func() { s.first.daemon.Shutdown(s.t.Context()) }) },
+		"refusals-with-pauses": func(s *site) {
+			for range 3 {
+				s.failNew(failure{connect: failWith(syscall.ECONNREFUSED)}, s.paths(s.first))
+				time.Sleep(25 * time.Second)
+				s.repair()
+				time.Sleep(6 * time.Second)
+			}
+		},
+	}
+	for _, f := range quickFailures() {
+		if !f.turnsAway() {
+			troubles[f.name] = func(s *site) { s.failNew(f, s.paths(s.first)) }
+		}
+	}
+	for name, trouble := range troubles {
+		inBubble(t, name, func(t *testing.T, dir string) {
+			s := startSite(t, dir, 1, false)
+			service := s.atNode(s.machines[0], events.ObjectID)
+			s.must("create topic", service.Call(t.Context(), "create_topic", nil, "jobs"))
+			s.must("subscribe", service.Call(t.Context(), "subscribe_durable", nil, "jobs", "workers", s.first.uri))
+			s.must("publish", service.Call(t.Context(), "publish", nil, "jobs", 100))
+			for s.first.longCalls.Load() == 0 {
+				time.Sleep(time.Second)
+			}
+			s.must("subscribe", service.Call(t.Context(), "subscribe_durable", nil, "jobs", "workers", s.second.uri))
+			trouble(s)
+			time.Sleep(2 * time.Minute)
+			if first, second := s.first.longCalls.Load(), s.second.longCalls.Load(); first != 1 || second != 0 {
+				t.Errorf("the job has run %d times at its worker and %d times at the other, want once", first, second)
 			}
 		})
 	}

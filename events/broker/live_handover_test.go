@@ -1,0 +1,254 @@
+package broker
+
+import (
+	"context"
+	"reflect"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+)
+
+// slowListener works on each event for as many seconds as its message says. Like a stock listener, it
+// goes on when its caller has gone.
+type slowListener struct {
+	mu       sync.Mutex // guards what follows
+	running  int
+	overlaps int
+	stored   []int64
+}
+
+const slowListenerURI = "PYRO:" + ObjectID + "@slow:1"
+
+// subscribeSlowListener subscribes a listener to the topic "t" at a node, which then owns it.
+func subscribeSlowListener(c *FakeCluster, node string) *slowListener {
+	l := &slowListener{}
+	c.Net.Serve("slow:1", &expose.Servant{Class: "Listener", Methods: []expose.Method{{Name: "event", Params: []expose.Param{{Name: "event"}}, Func: l.event}}})
+	c.Node(node).MustCall("subscribe", "t", slowListenerURI)
+	return l
+}
+
+func (l *slowListener) event(_ context.Context, args []any) (any, error) {
+	var seconds int64
+	if err := python.Convert(&seconds, args[0].(map[string]any)["msg"]); err != nil {
+		return nil, err
+	}
+	l.mu.Lock()
+	l.overlaps += l.running
+	l.running++
+	l.mu.Unlock()
+	time.Sleep(time.Duration(seconds) * time.Second)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.running--
+	l.stored = append(l.stored, seconds)
+	return nil, nil
+}
+
+func (l *slowListener) want(t *testing.T, want ...int64) {
+	t.Helper()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !reflect.DeepEqual(l.stored, want) || l.overlaps > 0 {
+		t.Errorf("the listener has stored %v with %d overlapping calls, want %v and none", l.stored, l.overlaps, want)
+	}
+}
+
+func (n *FakeNode) publishAll(messages ...int64) {
+	for _, message := range messages {
+		n.MustCall("publish", "t", message)
+	}
+	time.Sleep(100 * time.Millisecond)
+}
+
+// terminate stops a node in the background, as SIGTERM does. The channel gets the time that this took.
+func (n *FakeNode) terminate() <-chan time.Duration {
+	took := make(chan time.Duration, 1)
+	go func() {
+		start := time.Now()
+		ctx, cancel := context.WithTimeout(context.Background(), predecessorTimeout)
+		defer cancel()
+		n.Broker.HandOver(ctx)
+		n.Broker.Drain(ctx)
+		n.SetSilent(true)
+		n.Stop()
+		took <- time.Since(start)
+	}()
+	time.Sleep(100 * time.Millisecond)
+	return took
+}
+
+func (c *FakeCluster) slowListenersOwner() string {
+	sub, _ := c.State.View().Subscriber(slowListenerURI)
+	return sub.Owner
+}
+
+func TestStoppingNodeFinishesItsListener(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct{ before, finished []int64 }{
+		"idle":             {},
+		"a running call":   {[]int64{18}, []int64{18}},
+		"queued events":    {[]int64{4, 3, 2, 5}, []int64{4, 3, 2, 5}},
+		"a longer backlog": {[]int64{7, 8, 9}, []int64{7, 8}}, // the last would outlast the node
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				c := NewFakeCluster(t, "a", "b", "c")
+				l := subscribeSlowListener(c, "b")
+				c.Node("a").publishAll(tt.before...)
+				stopped := c.Node("b").terminate()
+				c.Node("a").publishAll(0)
+				time.Sleep(2 * time.Second)
+				c.Node("c").publishAll(1)
+				if took := <-stopped; took >= predecessorTimeout {
+					t.Errorf("the node has waited for %v, which is its limit", took)
+				}
+				time.Sleep(4 * time.Second)
+				l.want(t, slices.Concat(tt.finished, []int64{0, 1})...)
+			})
+		})
+	}
+}
+
+func TestListenerMovesTwiceDuringACall(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := NewFakeCluster(t, "z", "b", "c")
+		l := subscribeSlowListener(c, "b")
+		c.Node("z").publishAll(4, 2)
+		c.Node("b").terminate()
+		c.Node("z").publishAll(3)
+		c.Node(c.slowListenersOwner()).terminate()
+		c.Node("z").publishAll(0)
+		time.Sleep(time.Minute)
+		l.want(t, 4, 2, 3, 0)
+	})
+}
+
+func TestRelievedNodeFinishesItsListener(t *testing.T) {
+	t.Parallel()
+	for _, at := range []string{"a", "b"} {
+		t.Run("asked at "+at, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				c := NewFakeCluster(t, "a", "b", "c")
+				l := subscribeSlowListener(c, "b")
+				c.Node("a").publishAll(2, 1)
+				time.AfterFunc(time.Second, func() { c.Node("a").publishAll(0) })
+				c.Node(at).Broker.Relieve(t.Context(), "b")
+				c.Node("b").SetSilent(true)
+				c.Node("b").Stop()
+				time.Sleep(time.Minute)
+				l.want(t, 2, 1, 0)
+			})
+		})
+	}
+}
+
+func TestLongCallDoesNotPreventARemoval(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := NewFakeCluster(t, "a", "b", "c")
+		l := subscribeSlowListener(c, "b")
+		c.Node("a").publishAll(60)
+		attempt, cancel := context.WithTimeout(t.Context(), removalDelay-time.Second)
+		defer cancel()
+		c.Node("a").Broker.Relieve(attempt, "b")
+		retry, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+		defer cancel()
+		if c.Node("c").Broker.Relieve(retry, "b"); retry.Err() != nil {
+			t.Error("the retry of a removal has waited anew")
+		}
+		time.Sleep(time.Minute)
+		l.want(t, 60)
+	})
+}
+
+func TestNewOwnerDoesNotWaitForADeadNode(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := NewFakeCluster(t, "a", "b")
+		l := newListener(t, c.Net)
+		l.hold = make(chan struct{})
+		c.Node("b").MustCall("subscribe", "t", l.proxy())
+		c.Node("a").publishAll(1)
+		c.Node("b").Broker.HandOver(t.Context())
+		c.Node("a").publishAll(2)
+		time.Sleep(2 * time.Second)
+		close(l.hold)
+		c.Node("b").SetSilent(true)
+		time.Sleep(2 * time.Second)
+		if got := l.heard(); !slices.Contains(got, any(int64(2))) {
+			t.Errorf("the listener has heard %v, want the event for the new owner too", got)
+		}
+	})
+}
+
+func TestStoppingNodeDoesNotWaitForADeadListener(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := NewFakeCluster(t, "a", "b")
+		c.Node("b").MustCall("subscribe", "t", slowListenerURI)
+		c.Node("a").publishAll(1, 2)
+		if took := <-c.Node("b").terminate(); took > handOverTimeout {
+			t.Errorf("the node has waited for %v", took)
+		}
+	})
+}
+
+func TestListenerLeavesANodeWhoseDiskHangs(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := NewFakeCluster(t, "a", "b", "c")
+		l := subscribeSlowListener(c, "b")
+		c.Node("a").publishAll(12)
+		c.Node("b").setHangs(true)
+		time.Sleep(8 * time.Second)
+		c.Node("c").publishAll(1)
+		c.Node("b").publishAll(2) // Stock publishers stay with the node.
+		time.Sleep(10 * time.Second)
+		l.want(t, 12, 1, 2)
+
+		c.Node("b").setHangs(false)
+		time.Sleep(5 * time.Second)
+		c.Node("a").publishAll(0)
+		l.want(t, 12, 1, 2, 0)
+	})
+}
+
+func TestListenerStaysWithItsEvents(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		hanging []string
+		outage  time.Duration
+	}{
+		"a short delay of the disk": {[]string{"b"}, 2 * time.Second},
+		"no quorum":                 {[]string{"a", "b", "c"}, time.Minute},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				c := NewFakeCluster(t, "a", "b", "c")
+				l := subscribeSlowListener(c, "b")
+				for _, node := range tt.hanging {
+					c.Node(node).setHangs(true)
+				}
+				c.Node("a").publishAll(1)
+				time.Sleep(tt.outage)
+				for _, node := range tt.hanging {
+					c.Node(node).setHangs(false)
+				}
+				time.Sleep(10 * time.Second)
+				l.want(t, 1)
+				if owner := c.slowListenersOwner(); owner != "b" {
+					t.Errorf("the listener has moved to %s", owner)
+				}
+			})
+		})
+	}
+}
