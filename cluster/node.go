@@ -144,6 +144,9 @@ func (n *Node) open(ctx context.Context) (err error) {
 		Hello: a.hello, Admit: a.admit, IsMember: a.isMember,
 		Verify: n.guard.verify, Refused: n.guard.refused, Serve: n.responder.serve,
 	})
+	if err := n.checkFirstStart(n.ctx); err != nil {
+		return err
+	}
 	if err := n.guard.introduce(n.ctx, n.peers, n.links); err != nil {
 		return err
 	}
@@ -488,6 +491,10 @@ func (n *Node) applied(v *fsm.View) {
 
 // ID returns the node's id, which was generated with its data directory.
 func (n *Node) ID() string { return n.self.ID }
+
+// ClusterID returns the id of this node's cluster, or "" if it is in none yet.  Unlike that of a view,
+// it is known before the log has been replayed.
+func (n *Node) ClusterID() string { return n.disk.Dir.Identity().Cluster }
 
 // IsRestored reports whether [Restore] has made this node's data directory.
 func (n *Node) IsRestored() bool { return n.disk.Dir.Identity().Restored }

@@ -13,7 +13,7 @@ import (
 // Recover turns the directory of a stopped node into that of the only member of a new cluster, with
 // the state of [ReadStopped] and the events of its topics.  It is for a cluster that has
 // permanently lost its quorum.  As after [Restore], no other node of the old cluster can join,
-// should one come back after all.
+// should one come back after all, and replicated Python objects are suspended.
 //
 // The directory keeps its kind of log store.  Its previous content moves to the subdirectory old.
 // A crash halfway leaves a directory that no node starts on, with the data in old.
@@ -34,7 +34,7 @@ func Recover(dir string) (id Identity, old string, err error) {
 	if err := errors.Join(os.RemoveAll(next.Path), os.Mkdir(next.Path, 0o700)); err != nil {
 		return id, "", fmt.Errorf("cluster: recover: %w", err)
 	}
-	seeded, err := next.Seed(s.View, d.Identity().Kind(), func() error { return nil })
+	seeded, err := next.Seed(withObjectsSuspended(s.View), d.Identity().Kind(), func() error { return nil })
 	if err != nil {
 		return id, "", errors.Join(err, os.RemoveAll(next.Path))
 	}

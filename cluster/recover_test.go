@@ -46,7 +46,7 @@ func TestRecover(t *testing.T) {
 			o.raftConfig = func(c *raft.Config) { // so that they meet before it leads
 				c.HeartbeatTimeout, c.ElectionTimeout = time.Second, time.Second
 			}
-			o.LogStore = ""
+			o.LogStore, o.Join = "", nil // the first start fails if the old cluster answers at Join
 			first := open(t, o)
 			if got := first.Stats().LogStore; got != storeFor(t, 1) {
 				t.Errorf("log store after the recovery: got %q, want %q as before", got, storeFor(t, 1))
@@ -85,6 +85,24 @@ func TestRecoverRefuses(t *testing.T) {
 		n.Close()
 		if _, _, err := Recover(n.opts.DataDir); !errors.Is(err, ErrNoNode) {
 			t.Errorf("node without a cluster: got %v, want %v", err, ErrNoNode)
+		}
+	})
+}
+
+func TestRecoverSuspendsReplicatedObjects(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(t *testing.T) {
+		old := newCluster(t, 1)[0]
+		apply(t, old, fsm.Command{Kind: fsm.KindPutTopic, Name: "$replicated.bank", Settings: `{"mode":"primary"}`})
+		old.Close()
+		if _, _, err := Recover(old.opts.DataDir); err != nil {
+			t.Fatal(err)
+		}
+		n := open(t, old.opts)
+		waitServing(t, n)
+		topic, _ := n.LocalView().Topic("$replicated.bank")
+		if want := `{"mode":"primary","suspended":true}`; topic.Settings != want {
+			t.Errorf("settings: got %s, want %s", topic.Settings, want)
 		}
 	})
 }

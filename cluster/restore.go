@@ -1,10 +1,13 @@
 package cluster
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
+	"strings"
+	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/segments"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
@@ -32,7 +35,7 @@ type Identity struct{ Node, Cluster string }
 // The new cluster has an id of its own, so that no node of the old one can ever take part in it.
 // See [fsm.View.ForNewCluster] for what else differs from v.  The events of its topics come from
 // what [Held.WriteEvents] has written.  If v has none ([fsm.View.WithoutEvents]), events may be
-// nil.
+// nil.  Replicated Python objects are suspended.
 func Restore(dir string, v *fsm.View, events io.Reader) (Identity, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return Identity{}, fmt.Errorf("cluster: make data directory: %w", err)
@@ -41,7 +44,7 @@ func Restore(dir string, v *fsm.View, events io.Reader) (Identity, error) {
 	if err := d.Lock(); err != nil {
 		return Identity{}, err
 	}
-	id, err := d.Seed(v, storage.BoltDB, func() error { return loadEvents(d, events, v) })
+	id, err := d.Seed(withObjectsSuspended(v), storage.BoltDB, func() error { return loadEvents(d, events, v) })
 	return Identity{id.ID, id.Cluster}, errors.Join(err, d.Close())
 }
 
@@ -51,6 +54,29 @@ func loadEvents(d *storage.Dir, r io.Reader, v *fsm.View) error {
 		return err
 	}
 	return errors.Join(files.Load(r, v), files.Close())
+}
+
+// firstStartTimeout is the time that the nodes of Join get for one handshake.  It is short because
+// lost machines are silent, and must not hold up a recovery.
+const firstStartTimeout = time.Second
+
+// checkFirstStart fails if this node was restored or recovered, has never served, and finds another
+// cluster at [Options].Join.  Clients that know both would take them for one.  Later starts do not
+// check, since a node of the old cluster that comes back must not keep this one down.
+func (n *Node) checkFirstStart(ctx context.Context) error {
+	if !n.disk.IsUnusedSeed() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, firstStartTimeout)
+	defer cancel()
+	foreign := n.foreign(ctx)
+	if len(foreign) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%w: this restored or recovered node would serve as a second cluster beside the node at %s.  "+
+		"Stop that node, start this one, and then let that one join with an empty data directory.  "+
+		"To keep that cluster instead, empty the data directory of this node.  For a trial, leave --join out",
+		ErrWrongCluster, strings.Join(foreign, " and the node at "))
 }
 
 // ErrNotEmpty refuses to restore into a directory that has the data of a node.

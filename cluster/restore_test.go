@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -141,5 +142,49 @@ func TestRestoredEvents(t *testing.T) {
 		if err != nil || len(kept) != 1 || kept[0].ID != "order-1" || kept[0].Key != "book" {
 			t.Errorf("the event: got %+v, %v", kept, err)
 		}
+	})
+}
+
+func TestRestoredNodeDoesNotServeBesideAnotherCluster(t *testing.T) {
+	t.Parallel()
+	eachStore(t, func(t *testing.T) {
+		simulate(t, func(t *testing.T) {
+			old := newCluster(t, 3)
+			register(t, old[0], "kept")
+			mustSee(t, old[1], "kept")
+			restored := testOptions(t, freeAddresses(t, 1)[0], 0, nil)
+			if _, err := Restore(restored.DataDir, old[1].LocalView(), nil); err != nil {
+				t.Fatal(err)
+			}
+			old[1].Close()
+			recovered := old[1].opts
+			if _, _, err := Recover(recovered.DataDir); err != nil {
+				t.Fatal(err)
+			}
+
+			for _, o := range []Options{restored, recovered} {
+				nobody := freeAddresses(t, 1)[0]
+				o.Join = []string{nobody, old[0].Address()}
+				for range 2 { // a refused start does not count as the first
+					n, err := Open(t.Context(), o)
+					if err == nil {
+						n.Close()
+					}
+					if !errors.Is(err, ErrWrongCluster) || !strings.Contains(err.Error(), old[0].Address()) {
+						t.Fatalf("got %v, want %v and the address %s", err, ErrWrongCluster, old[0].Address())
+					}
+				}
+
+				// A node that waits to join is no other cluster.
+				fresh := open(t, testOptions(t, freeAddresses(t, 1)[0], 0, nil))
+				o.Join = []string{nobody, fresh.Address()}
+				n := open(t, o)
+				waitServing(t, n)
+				n.Close()
+
+				o.Join = []string{old[0].Address()}
+				waitServing(t, open(t, o))
+			}
+		})
 	})
 }

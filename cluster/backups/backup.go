@@ -261,10 +261,10 @@ func Read(path string) (*Backup, error) {
 }
 
 // Restore makes dir the data directory of the first node of a new cluster, see [cluster.Restore].
-// It changes nothing unless the whole file is sound.  Replicated Python objects are suspended.
+// It changes nothing unless the whole file is sound.
 func Restore(path, dir string) (b *Backup, id cluster.Identity, err error) {
 	b, err = open(path, func(b *Backup, events io.Reader) error {
-		id, err = cluster.Restore(dir, withObjectsSuspended(b.View), events)
+		id, err = cluster.Restore(dir, b.View, events)
 		return err
 	})
 	return b, id, err

@@ -87,7 +87,13 @@ func TestStatusOfSeparateClusters(t *testing.T) {
 	backup, dir := t.TempDir()+"/backup", t.TempDir()
 	must(t, "backup", "save", backup, "--ns", join(a.Host, a.Port))
 	must(t, "restore", backup, "--data-dir", dir)
-	second := start(t, oneNode(dir, "--http-port", fmt.Sprint(p+1), "--expect", "2", "--join", join("localhost", p))...)
+	beside := oneNode(dir, "--http-port", fmt.Sprint(p+1), "--expect", "2", "--join", join("localhost", p))
+	if r := cli(t, beside...); r.code != env.ExitRefused || !strings.Contains(r.lastLine(), fmt.Sprintf(":%d.  Stop that node", p)) {
+		t.Fatalf("first start: exit %d, %q, want a refusal that names the other node", r.code, r.lastLine())
+	}
+	alone, _ := startNode(t, dir)
+	alone.stop()
+	second := start(t, beside...)
 	b := uriOf(t, second.line("URI = "))
 	second.line("ready")
 

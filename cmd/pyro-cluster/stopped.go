@@ -16,6 +16,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/escape"
+	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
 // stoppedRow is the data directory of a stopped node as it is printed.
@@ -101,6 +102,8 @@ type recovery struct {
 	Node        string `json:"node,omitempty"` // Node and Cluster are the new ids
 	Cluster     string `json:"cluster,omitempty"`
 	OldData     string `json:"old_data,omitempty"`
+	// Suspended names the replicated Python objects, which the recovery suspends.
+	Suspended []string `json:"suspended,omitempty"`
 }
 
 func newRecover(e *env.Env) *cobra.Command {
@@ -110,6 +113,9 @@ func newRecover(e *env.Env) *cobra.Command {
 		Short: "Start a new cluster from a stopped node's data, after quorum loss",
 		Long: `recover is for a cluster that has permanently lost its quorum, disks included. It converts the data directory of a
 stopped node, so that this node becomes the first node of a new cluster. The old data is kept in a subdirectory.
+
+Stop the other nodes of the old cluster first. As after a restore, replicated Python objects are suspended until
+"pyro-cluster replicate resume", and the old cluster's scheduled backups stay until "pyro-cluster backup remove" deletes them.
 
 If you give the directories of several nodes, recover uses the one with the latest log entry, and leaves the others unchanged.
 --dry-run shows which directory it would use, and what would be lost.`,
@@ -164,6 +170,9 @@ func planRecovery(dirs []string) (*recovery, error) {
 		return nil, err
 	}
 	r.Chosen, r.BadSegments = best.Dir, best.BadSegments
+	for t := range best.View.Topics(naming.ReplicatedPrefix) {
+		r.Suspended = append(r.Suspended, strings.TrimPrefix(t.Name, naming.ReplicatedPrefix))
+	}
 	for _, id := range best.Voters {
 		if !slices.ContainsFunc(all, func(s *cluster.Stopped) bool { return s.Node == id }) {
 			r.Missing = append(r.Missing, id)
@@ -212,7 +221,10 @@ func (r *recovery) explain() string {
 		return b.String()
 	}
 	escape.Fprintf(&b, `%s is now that of node %s, the first of the new cluster %s.  The old data is in %s.
-Start it with "pyro-cluster server --data-dir %s".  Give all other nodes empty directories, and its address in --join.
+Stop all other nodes, and start it with "pyro-cluster server --data-dir %s".  Give the others empty directories, and its address in --join.
 `, r.Chosen, r.Node, r.Cluster, r.OldData, display.ShellWord(filepath.ToSlash(r.Chosen)))
+	for _, object := range r.Suspended {
+		escape.Fprintf(&b, "The replicated object %s is suspended until you run \"pyro-cluster replicate resume %s\".\n", object, display.ShellWord(object))
+	}
 	return b.String()
 }

@@ -59,15 +59,15 @@ func TestRecoveryExplained(t *testing.T) {
 	const want = `/b has the latest entry.
 At most lost: what was acknowledged after 2026-03-01T04:00:00Z.  Only n-1, n-2, n-3 can have it.
 /b is now that of node n-4, the first of the new cluster c-5.  The old data is in /b/old.
-Start it with "pyro-cluster server --data-dir /b".  Give all other nodes empty directories, and its address in --join.
+Stop all other nodes, and start it with "pyro-cluster server --data-dir /b".  Give the others empty directories, and its address in --join.
 `
 	if got := r.explain(); got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
 }
 
-// Unlike a restore, a recovery suspends no replicated object.  A server that is ahead is reset.
-func TestRecoveredObjectRunsAtOnce(t *testing.T) {
+// A server that is ahead of the recovered state is reset only when the operator resumes the object.
+func TestRecoveredObjectIsSuspended(t *testing.T) {
 	t.Parallel()
 	tier.Long(t)
 	dir, survivor := t.TempDir(), t.TempDir()
@@ -85,8 +85,12 @@ func TestRecoveredObjectRunsAtOnce(t *testing.T) {
 	deposit("10") // the survivor misses this call
 	node.stop()
 
-	must(t, "recover", survivor)
+	if got := must(t, "recover", survivor); !strings.Contains(got, "replicate resume bank") {
+		t.Errorf("recover: got %s, want the command that resumes the object", got)
+	}
 	_, ns = startNode(t, survivor)
+	awaitStatus(t, ns, env.ExitFailed, "suspended")
+	must(t, "replicate", "resume", "bank", "--ns", ns, "--timeout=1m")
 	if got := deposit("100"); got != "101" {
 		t.Errorf("the balance is %s, want 101", got)
 	}

@@ -41,6 +41,13 @@ func (d *Dir) Seed(v *fsm.View, kind Kind, loadEvents func() error) (Identity, e
 	return id, d.Update(func(i *Identity) error { *i = id; return nil })
 }
 
+// IsUnusedSeed reports whether [Dir.Seed] has written the data, and no node has held an election with
+// it since.
+func (d *Disk) IsUnusedSeed() bool {
+	term, _ := d.Log.GetUint64([]byte("CurrentTerm")) // a seed lacks the key, and raft reports other errors
+	return d.Dir.Identity().Restored && term == 0
+}
+
 // seedSnapshot writes the state as a snapshot of raft's, with the node as the only voter.
 func (d *Dir) seedSnapshot(id Identity, v *fsm.View) error {
 	files, err := raft.NewFileSnapshotStoreWithLogger(d.Path, snapshotsKept, hclog.NewNullLogger())

@@ -213,7 +213,7 @@ func newResume(e *env.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "resume NAME",
 		Short: "Start a replicated object after a restore",
-		Long: `After you restore a cluster from a backup, its replicated Python objects are suspended, and do not run calls.  An interrupted
+		Long: `After you restore or recover a cluster, its replicated Python objects are suspended, and do not run calls.  An interrupted
 "replicate end" can also leave an object suspended.  resume starts a suspended object,
 and resets its members to the saved state.  First make sure that no other cluster is using those members.
 The command returns when a member is in sync, or after --timeout if the members are still loading the state.

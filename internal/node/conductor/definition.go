@@ -47,7 +47,7 @@ type settings struct {
 	// NextMode is the mode that the object is switching to, and Switch the random id of that switch.
 	NextMode Mode   `json:"next_mode,omitempty"`
 	Switch   uint64 `json:"switch,omitempty"`
-	// Suspended keeps the nodes from using the members.  Package backups sets it during a restore.
+	// Suspended keeps the nodes from using the members.  Package cluster sets it during a restore or a recovery.
 	Suspended bool `json:"suspended,omitempty"`
 	// StateLost says that the object was resumed after a restore from a backup that lacked its state.
 	// AllowEmpty says that the operator has then allowed it to start with an initial object.  Both matter
