@@ -1,8 +1,10 @@
 package server
 
 import (
+	"cmp"
 	"crypto/x509"
 	"errors"
+	"path/filepath"
 	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -84,6 +86,8 @@ func (n *Node) initMonitor() error {
 	}
 	if n.saver != nil {
 		opts.BackupEvery, opts.Backup = n.saver.Every, n.saver.Latest
+		dir, _ := filepath.Abs(n.saver.Dir) // the status shows it in a command, which may run in any directory
+		opts.BackupDir, opts.OtherBackups = cmp.Or(dir, n.saver.Dir), n.saver.Others
 	}
 	n.monitor = monitor.New(opts)
 	return nodemetrics.NewProblems(n.metrics.registry, n.monitor.Local)

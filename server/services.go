@@ -106,7 +106,7 @@ func (n *Node) startBackground(ctx context.Context, group *services) {
 	})
 	if n.saver != nil {
 		group.Go(func() {
-			n.saver.Run(ctx, func(ctx context.Context) (*backups.Backup, error) { return backupOf(ctx, raft, !n.cfg.Backup.NoEvents) })
+			n.saver.Run(ctx, raft.ClusterID, func(ctx context.Context) (*backups.Backup, error) { return backupOf(ctx, raft, !n.cfg.Backup.NoEvents) })
 		})
 	}
 	if n.udp != nil {

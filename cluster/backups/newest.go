@@ -22,20 +22,29 @@ func Newest(dir string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	var names []string
+	for _, e := range entries {
+		names = append(names, e.Name())
+	}
+	return newestAmong(dir, names)
+}
+
+// newestAmong is [Newest] for some of the files in dir.
+func newestAmong(dir string, names []string) (string, error) {
 	var unusable error // the error of a backup that may be the newest
 	var sound []soundBackup
 	mayBeNewest := true // until a name that is not from the future has been seen
-	for _, e := range slices.Backward(entries) {
-		if !isBackup(e.Name()) {
+	for _, name := range slices.Backward(slices.Sorted(slices.Values(names))) {
+		if !isBackup(name) {
 			continue
 		}
-		path := filepath.Join(dir, e.Name())
+		path := filepath.Join(dir, name)
 		if b, err := Read(path); err == nil {
 			sound = append(sound, soundBackup{path, b.View.ClusterID(), b.View.Revision(), b.Size})
 		} else if mayBeNewest && unusable == nil {
 			unusable = err
 		}
-		mayBeNewest = backupname.IsFromFuture(e.Name())
+		mayBeNewest = backupname.IsFromFuture(name)
 	}
 	slices.SortStableFunc(sound, func(a, b soundBackup) int { return cmp.Compare(b.revision, a.revision) })
 	choices := firstOfEachCluster(sound)

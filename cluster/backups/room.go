@@ -82,8 +82,8 @@ func (s *Saver) makeRoom(need int64) error {
 			return nil
 		}
 		if removable := s.sizeOf(old); removable < shortage {
-			return fmt.Errorf("%w: it takes %d bytes, %d more must be free, and removing old backups would free only %d",
-				errNoRoom, need, shortage, removable)
+			return fmt.Errorf("%w: it takes %d bytes, %d more must be free, and removing old backups would free only %d%s",
+				errNoRoom, need, shortage, removable, s.roomOfOthers())
 		}
 		if _, free, _ := s.diskSpace(); free < s.awaitedFree {
 			return fmt.Errorf("%w: %d more bytes must be free, and removing an old backup freed nothing: "+
@@ -97,6 +97,18 @@ func (s *Saver) makeRoom(need int64) error {
 	}
 }
 
+// roomOfOthers returns the end of an error about missing room, if the backups of others take some.
+func (s *Saver) roomOfOthers() string {
+	var bytes int64
+	for _, set := range s.Others() {
+		bytes += set.Bytes
+	}
+	if bytes == 0 {
+		return ""
+	}
+	return fmt.Sprintf(`; backups that are unreadable or of other clusters take %d bytes: "pyro-cluster status" says how to delete them`, bytes)
+}
+
 // expendable returns the files that may be removed before the next backup exists, the oldest first.
 func (s *Saver) expendable() []string {
 	old := s.olderThanNewest(1)
@@ -104,7 +116,7 @@ func (s *Saver) expendable() []string {
 		return old
 	}
 	// Only its content shows whether a backup with a name from the future is the newest.
-	newest, err := Newest(s.Dir)
+	newest, err := newestAmong(s.Dir, s.files())
 	if err != nil {
 		return slices.DeleteFunc(old, backupname.IsFromFuture)
 	}

@@ -19,7 +19,7 @@ import (
 
 // saverOnDisk returns a saver that has a disk of that size to itself.
 func saverOnDisk(t *testing.T, size int64) *Saver {
-	s := &Saver{Dir: t.TempDir(), Keep: 24, Logger: slog.New(slog.DiscardHandler)}
+	s := &Saver{cluster: ownCluster, Dir: t.TempDir(), Keep: 24, Logger: slog.New(slog.DiscardHandler)}
 	s.space = func(string) (int64, int64, error) { return size, size - s.sizeOf(s.files()), nil }
 	return s
 }
@@ -50,7 +50,7 @@ func TestSaverStopsWhenRemovalFreesNothing(t *testing.T) {
 	s := saverOnDisk(t, 0)
 	free := int64(0)
 	s.space = func(string) (int64, int64, error) { return 0, free, nil }
-	addBackups(t, s.Dir, make([]byte, 10_000), -5*time.Hour, -4*time.Hour, -3*time.Hour, -2*time.Hour, -time.Hour)
+	addBackups(t, s.Dir, fileOf(t, ownCluster, 10_000), -5*time.Hour, -4*time.Hour, -3*time.Hour, -2*time.Hour, -time.Hour)
 	for _, step := range []struct{ free, want int }{{0, 4}, {100, 4}, {10_000, 3}} {
 		free = int64(step.free)
 		err := s.makeRoom(15_000)
@@ -68,7 +68,7 @@ func TestSaverMakesRoomForTheState(t *testing.T) {
 	// The second disk cannot keep its reserve, but the state fits.
 	for size, ages := range map[int64][]time.Duration{110_000: {-2 * time.Hour, -time.Hour}, 75_000: {-time.Hour}} {
 		s := saverOnDisk(t, size)
-		addBackups(t, s.Dir, make([]byte, 50_000), ages...)
+		addBackups(t, s.Dir, fileOf(t, ownCluster, 50_000), ages...)
 		err := s.save(t.Context(), func(context.Context) (*Backup, error) { return &Backup{View: v, Events: &oneEvent{}}, nil })
 		if got := names(t, s.Dir); err != nil || len(got) != 2 {
 			t.Errorf("%d bytes: got %v, %v, want an old backup and the new one", size, got, err)

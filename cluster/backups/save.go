@@ -28,7 +28,7 @@ func Save(path string, write func(io.Writer) error) (Info, error) {
 	if err != nil {
 		return Info{}, err
 	}
-	return replace(path, write)
+	return writeBeside(path, write, os.Rename)
 }
 
 // saveSpecial writes to a pipe or a device.  A directory fails to open.
@@ -64,8 +64,8 @@ func followLinks(path string) (string, error) {
 	return "", &fs.PathError{Op: "open", Path: path, Err: errors.New("too many levels of symbolic links")}
 }
 
-// replace replaces a regular file atomically.
-func replace(path string, write func(io.Writer) error) (info Info, err error) {
+// writeBeside writes a temporary file beside path, and calls rename when it is a sound backup.
+func writeBeside(path string, write func(io.Writer) error, rename func(from, to string) error) (info Info, err error) {
 	dir, name := filepath.Split(path)
 	dir += "."
 	f, err := os.CreateTemp(dir, name+".*.tmp")
@@ -83,12 +83,23 @@ func replace(path string, write func(io.Writer) error) (info Info, err error) {
 		info = c.Info
 	}
 	if err = errors.Join(err, f.Close()); err == nil {
-		err = os.Rename(f.Name(), path)
+		err = rename(f.Name(), path)
 	}
 	if err != nil {
 		return info, errors.Join(err, os.Remove(f.Name()))
 	}
 	return info, atomicfile.SyncDir(dir)
+}
+
+// renameIfAbsent is [os.Rename], but fails with [fs.ErrExist] instead of replacing a file.
+func renameIfAbsent(from, to string) error {
+	if os.Link(from, to) == nil {
+		return os.Remove(from)
+	}
+	if _, err := os.Lstat(to); err == nil {
+		return fs.ErrExist
+	}
+	return os.Rename(from, to) // the file system has no hard links
 }
 
 // Stream copies the output of write to w, and verifies it on the way, in bounded memory and without a

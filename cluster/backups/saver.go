@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -23,6 +24,10 @@ import (
 // Each node that is configured to do so saves its own, whoever leads: a directory on the leader's
 // disk would be lost with the leader.  Nodes that share a directory take turns, since a node saves
 // only when the newest backup there is old enough.
+//
+// A saver counts and removes only the backups of its own cluster.  Those of another may be the only copy
+// of its data, as when the nodes have lost their disks and formed an empty cluster.  So may a file that
+// it cannot read.
 type Saver struct {
 	Dir    string
 	Every  time.Duration
@@ -31,7 +36,10 @@ type Saver struct {
 
 	space func(path string) (size, free int64, err error) // nil means the real disk
 
-	latest atomic.Int64
+	cluster string // the id of the node's cluster; Run sets it
+	catalog catalog
+	others  atomic.Pointer[[]Set]
+	latest  atomic.Int64
 	// awaitedFree is set when removing a backup has freed nothing.  No other is removed early until the
 	// disk has that many free bytes, or a backup has been saved.
 	awaitedFree int64
@@ -42,10 +50,21 @@ const (
 	// dryRunPause is how many times as long as a dry run that found no room the saver waits before the
 	// next.  Otherwise a node with many events would compress them without a break.
 	dryRunPause = 10
+
+	clusterPause = time.Second      // between checks whether the node has joined a cluster
+	othersPause  = 10 * time.Second // between checks whether the backups of others are still there
 )
 
-// Run saves backups until ctx ends.
-func (s *Saver) Run(ctx context.Context, backup func(context.Context) (*Backup, error)) {
+// Run saves backups until ctx ends.  clusterID returns "" until the node is in a cluster.
+func (s *Saver) Run(ctx context.Context, clusterID func() string, backup func(context.Context) (*Backup, error)) {
+	for s.cluster = clusterID(); s.cluster == ""; s.cluster = clusterID() {
+		if !deadline.Sleep(ctx, clusterPause) {
+			return
+		}
+	}
+	var watcher sync.WaitGroup
+	defer watcher.Wait()
+	watcher.Go(func() { s.watchOthers(ctx) })
 	for {
 		if newest := s.newest(); !newest.IsZero() {
 			// The jitter keeps nodes that share the directory from saving at the same time.
@@ -57,11 +76,33 @@ func (s *Saver) Run(ctx context.Context, backup func(context.Context) (*Backup, 
 			continue // another node was first
 		}
 		began := time.Now()
-		if err := s.save(ctx, backup); err != nil && ctx.Err() == nil {
+		err := s.save(ctx, backup)
+		switch {
+		case err != nil && ctx.Err() == nil:
 			s.pauseAfter(ctx, err, time.Since(began))
+		case s.newest().IsZero():
+			// The node cannot read its new backup, and would otherwise fill the disk with further ones.
+			deadline.Sleep(ctx, s.Every)
 		}
 		if ctx.Err() != nil {
 			return
+		}
+	}
+}
+
+// Others returns the backups in the directory that are not known to be of this cluster.  It does no I/O.
+func (s *Saver) Others() []Set {
+	if others := s.others.Load(); others != nil {
+		return *others
+	}
+	return nil
+}
+
+// watchOthers updates [Saver.Others] soon after an operator has removed them.
+func (s *Saver) watchOthers(ctx context.Context) {
+	for deadline.Sleep(ctx, othersPause) {
+		if len(s.Others()) > 0 {
+			s.files()
 		}
 	}
 }
@@ -76,23 +117,28 @@ func (s *Saver) pauseAfter(ctx context.Context, err error, took time.Duration) {
 	deadline.Sleep(ctx, pause)
 }
 
-// files returns the names in the directory that a saver made, the oldest first.  They include the
-// temporary files that a crash has left.
+// files returns the names of this cluster's backups, the oldest first.  They include the unfinished
+// files that a crash has left.  It also updates [Saver.Others].
 //
 // Names from the future count as the oldest.  Whichever clock is wrong, their backups are older than
 // the next one, and must not displace it.
 func (s *Saver) files() []string {
-	entries, err := os.ReadDir(s.Dir)
-	if err != nil {
-		return nil // save will report the error
+	sets, names, _ := s.catalog.list(s.Dir) // save will report the error
+	var others []Set
+	for _, set := range sets {
+		if set.Cluster == s.cluster {
+			names = append(names, set.Files...)
+		} else {
+			others = append(others, set)
+		}
 	}
+	s.others.Store(&others)
+	slices.Sort(names)
 	var future, past []string
-	for _, e := range entries {
-		switch name := e.Name(); {
-		case !isBackup(name) && !isTemporary(name):
-		case backupname.IsFromFuture(name):
+	for _, name := range names {
+		if backupname.IsFromFuture(name) {
 			future = append(future, name)
-		default:
+		} else {
 			past = append(past, name)
 		}
 	}
@@ -107,7 +153,6 @@ func (s *Saver) Latest() int64 { return s.latest.Load() }
 func (s *Saver) newest() time.Time {
 	for _, name := range slices.Backward(s.files()) {
 		if backupname.IsFromFuture(name) {
-			s.latest.Store(0) // it may have been stored before the clock was corrected
 			break
 		}
 		if at, ok := backupname.Time(name); ok {
@@ -115,6 +160,7 @@ func (s *Saver) newest() time.Time {
 			return at
 		}
 	}
+	s.latest.Store(0)
 	return time.Time{}
 }
 
@@ -131,13 +177,18 @@ func (s *Saver) save(ctx context.Context, backup func(context.Context) (*Backup,
 	}
 	s.warnOfFuture()
 	s.removeAbandoned()
-	path := filepath.Join(s.Dir, backupname.At(time.Now()))
-	info, err := Save(path, func(w io.Writer) error {
+	began := time.Now()
+	path := filepath.Join(s.Dir, backupname.At(began))
+	write := func(w io.Writer) error {
 		b, err := s.takeWithRoom(ctx, backup)
 		if err != nil {
 			return err
 		}
 		_, err = b.WriteTo(untilDone{ctx, w})
+		return err
+	}
+	info, err := writeBeside(path, write, func(temporary, _ string) (err error) {
+		path, err = s.giveName(temporary, began)
 		return err
 	})
 	if err != nil {
@@ -147,6 +198,20 @@ func (s *Saver) save(ctx context.Context, backup func(context.Context) (*Backup,
 	s.newest()
 	s.Logger.Info("backup saved", "file", path, "bytes", info.Size)
 	return s.prune(s.Keep)
+}
+
+// giveName renames a finished backup, and returns its path.  If another cluster that shares the
+// directory has the name of that second, it takes the next free one.
+func (s *Saver) giveName(temporary string, began time.Time) (string, error) {
+	for at := began; ; at = at.Add(time.Second) {
+		path := filepath.Join(s.Dir, backupname.At(at))
+		if existing, _ := identify(path, catalogEntry{}); existing.cluster == s.cluster {
+			return path, os.Rename(temporary, path)
+		}
+		if err := renameIfAbsent(temporary, path); !errors.Is(err, fs.ErrExist) {
+			return path, err
+		}
+	}
 }
 
 // untilDone is a writer that fails when its context has ended: a node that stops does not write the

@@ -1,6 +1,7 @@
 package backups
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -18,8 +19,25 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/backupname"
 )
 
+const ownCluster = "c-own"
+
+func inOwnCluster() string { return ownCluster }
+
+// emptyView returns the state of a cluster that has only its id.
+func emptyView(cluster string) *fsm.View { return fsm.New().View().ForNewCluster(cluster, 0) }
+
 func emptyBackup(context.Context) (*Backup, error) {
-	return &Backup{View: fsm.New().View(), Saved: time.Now()}, nil
+	return &Backup{View: emptyView(ownCluster), Saved: time.Now()}, nil
+}
+
+// fileOf returns a backup of a cluster.  Padding brings it to at least size bytes, and breaks its checksum.
+func fileOf(t *testing.T, cluster string, size int) []byte {
+	t.Helper()
+	var file bytes.Buffer
+	if _, err := (&Backup{View: emptyView(cluster)}).WriteTo(&file); err != nil {
+		t.Fatal(err)
+	}
+	return slices.Insert(file.Bytes(), file.Len()-backupTrailer, make([]byte, max(size-file.Len(), 0))...)
 }
 
 func names(t *testing.T, dir string) (found []string) {
@@ -52,7 +70,7 @@ func TestSaver(t *testing.T) {
 			return &Saver{Dir: dir, Every: time.Hour, Keep: 3, Logger: slog.New(slog.DiscardHandler)}
 		}
 		one, two := newSaver(), newSaver()
-		go one.Run(ctx, backup)
+		go one.Run(ctx, inOwnCluster, backup)
 		time.Sleep(10 * time.Minute)
 		if got := names(t, dir); len(got) != 1 || one.Latest() == 0 {
 			t.Errorf("after ten minutes: got %v, newest at %d, want one backup", got, one.Latest())
@@ -63,7 +81,7 @@ func TestSaver(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		go two.Run(ctx, backup)
+		go two.Run(ctx, inOwnCluster, backup)
 		time.Sleep(5*time.Hour + 20*time.Minute)
 		cancel()
 		synctest.Wait()
@@ -89,7 +107,7 @@ func TestSaverMakesRoom(t *testing.T) {
 	v, each := viewWithEvent(t, event), int64(len(event))
 	size := 100 * each
 	dir, room := t.TempDir(), 2*storage.Reserve(size)+3*each+each/2
-	s := &Saver{Dir: dir, Keep: 24, Logger: slog.New(slog.DiscardHandler)}
+	s := &Saver{cluster: ownCluster, Dir: dir, Keep: 24, Logger: slog.New(slog.DiscardHandler)}
 	s.space = func(string) (int64, int64, error) {
 		saved := len(names(t, dir)) - 1 // one of the files is being written
 		return size, room - each*int64(saved), nil
@@ -128,11 +146,11 @@ func TestSaverMakesRoom(t *testing.T) {
 // TestSaverIgnoresOtherFiles checks that the files of others are neither counted nor removed.
 func TestSaverIgnoresOtherFiles(t *testing.T) {
 	t.Parallel()
-	s := &Saver{Dir: t.TempDir()}
+	s := &Saver{cluster: ownCluster, Dir: t.TempDir()}
 	old := []string{"pyro-20260101T000000Z.backup", "pyro-20260102T000000Z.backup.123.tmp"}
 	want := []string{"pyro-0.5.tar.gz", "pyro-20260101T000000Z.backup.gpg", "pyro-20260103T000000Z.backup", "pyro-before-upgrade.backup"}
 	for _, name := range slices.Concat(old, want) {
-		if err := os.WriteFile(filepath.Join(s.Dir, name), nil, 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(s.Dir, name), fileOf(t, ownCluster, 0), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -161,7 +179,7 @@ func addBackups(t *testing.T, dir string, content []byte, times ...time.Duration
 func viewAfter(t *testing.T, commands ...fsm.Command) *fsm.View {
 	t.Helper()
 	s := fsm.New()
-	entry, err := fsm.EncodeEntry(commands)
+	entry, err := fsm.EncodeEntry(append([]fsm.Command{{Kind: fsm.KindInit, ClusterID: ownCluster}}, commands...))
 	if err == nil {
 		_, err = s.Apply(1, entry)
 	}
@@ -181,9 +199,9 @@ func TestSaverCountsCompressedBytes(t *testing.T) {
 	t.Parallel()
 	zeros := make([]byte, 200_000)
 	v := viewWithEvent(t, zeros)
-	s := &Saver{Dir: t.TempDir(), Keep: 24, Logger: slog.New(slog.DiscardHandler)}
+	s := &Saver{cluster: ownCluster, Dir: t.TempDir(), Keep: 24, Logger: slog.New(slog.DiscardHandler)}
 	s.space = func(string) (int64, int64, error) { return 500_000, 200_000, nil }
-	addBackups(t, s.Dir, zeros[:100_000], -3*time.Hour, -2*time.Hour, -time.Hour)
+	addBackups(t, s.Dir, fileOf(t, ownCluster, 100_000), -3*time.Hour, -2*time.Hour, -time.Hour)
 	err := s.save(t.Context(), func(context.Context) (*Backup, error) {
 		return &Backup{View: v, Events: &oneEvent{bytes: zeros}}, nil
 	})
@@ -197,9 +215,9 @@ func TestSaverWithNamesFromTheFuture(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
 		s := &Saver{Dir: t.TempDir(), Every: time.Hour, Keep: 2, Logger: slog.New(slog.NewTextHandler(&log, nil))}
-		future := addBackups(t, s.Dir, nil, 700*time.Hour, 701*time.Hour)
+		future := addBackups(t, s.Dir, fileOf(t, ownCluster, 0), 700*time.Hour, 701*time.Hour)
 		start := time.Now()
-		go s.Run(t.Context(), func(ctx context.Context) (*Backup, error) {
+		go s.Run(t.Context(), inOwnCluster, func(ctx context.Context) (*Backup, error) {
 			if time.Since(start) < time.Minute {
 				return nil, errors.New("no leader")
 			}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pyro-cluster/pyro-cluster/cluster/backups"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 )
@@ -152,5 +153,39 @@ func TestRestoreWarnsOfFutureName(t *testing.T) {
 	r := cli(t, "restore", dir, "--data-dir", t.TempDir())
 	if r.code != env.ExitOK || !strings.Contains(r.stderr, "warning: "+future) || !strings.Contains(r.stderr, "the newest backup is "+newest) {
 		t.Errorf("got %+v", r)
+	}
+}
+
+func TestBackupsOfALostClusterStay(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	// Each start is that of a new cluster, which saves its first backup at once.
+	startEmpty := func(clusters int) (*command, string, []backups.Set) {
+		node := start(t, oneNode(t.TempDir(), "--backup-dir", dir, "--backup-keep", "1")...)
+		uri := uriOf(t, node.line("URI = "))
+		node.line("ready")
+		var sets []backups.Set
+		eventually(t, "the clusters that have backups", fmt.Sprint(clusters), func() string {
+			sets, _ = backups.List(dir)
+			return fmt.Sprint(len(sets))
+		})
+		return node, join(uri.Host, uri.Port), sets
+	}
+	node, _, sets := startEmpty(1)
+	lost := sets[0].Cluster
+	node.stop()
+	_, ns, _ := startEmpty(2)
+	awaitStatus(t, ns, env.ExitOK, "1 backup of another cluster, "+lost)
+
+	notes, damaged := filepath.Join(dir, "notes"), filepath.Join(dir, "pyro-20260101T000000Z.backup")
+	writeFile(t, notes, "")
+	writeFile(t, damaged, "")
+	wantFailure(t, cli(t, "backup", "remove", dir), lost)
+	wantFailure(t, cli(t, "backup", "remove", dir, "--cluster", "c-mistyped"), lost)
+	wantFailure(t, cli(t, "backup", "remove", notes), "not a scheduled backup")
+	must(t, "backup", "remove", dir, "--cluster", lost)
+	must(t, "backup", "remove", damaged)
+	if sets, err := backups.List(dir); err != nil || len(sets) != 1 || sets[0].Cluster == lost {
+		t.Errorf("got %+v, %v, want the backups of the running cluster", sets, err)
 	}
 }

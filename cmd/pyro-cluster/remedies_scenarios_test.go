@@ -37,6 +37,7 @@ var withoutRemedy = map[string]string{
 	diagnosis.EventsWaiting:       "it needs a server of the Python package",
 	diagnosis.TablesNearLimit:     "it needs a server of the Python package, and the remedy changes that program",
 	diagnosis.StateLarge:          "the remedy changes a Python program",
+	diagnosis.OtherBackups:        "it needs a second cluster; TestBackupsOfALostClusterStay follows its advice",
 	diagnosis.FormatHeld:          "it needs the data of a release with an older log format",
 	diagnosis.ACLFileDiffers:      "it needs a node with a file; TestStatusNotesADifferentACLFile follows its advice",
 	diagnosis.ReplicatedNote:      "the remedy changes a Python program",

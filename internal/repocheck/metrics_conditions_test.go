@@ -25,7 +25,7 @@ func TestConditionsHaveAlerts(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	withoutAlert := []string{diagnosis.ReplicatedNote, diagnosis.FormatHeld, diagnosis.ACLFileDiffers, diagnosis.JobFailing}
+	withoutAlert := []string{diagnosis.ReplicatedNote, diagnosis.FormatHeld, diagnosis.ACLFileDiffers, diagnosis.JobFailing, diagnosis.OtherBackups}
 	for _, k := range diagnosis.Kinds {
 		// An alert may use the figure behind the condition instead.
 		expr := exprs[k.Alert]

@@ -51,19 +51,35 @@ func WriteState(w io.Writer, v *fsm.View, index uint64) (bytes int64, err error)
 	return counted.bytes, err
 }
 
-// ReadState replaces a state by what [WriteState] wrote.  After an error the state is unchanged.
-func ReadState(r io.Reader, s *fsm.State) (index uint64, bytes int64, err error) {
+// openState checks the header of what [WriteState] wrote, and returns a reader of the snapshot.
+func openState(r io.Reader) (index uint64, z *zstd.Decoder, err error) {
 	h := make([]byte, StateHeaderBytes)
 	if _, err := io.ReadFull(r, h); err != nil {
-		return 0, 0, fmt.Errorf("header: %w", err)
+		return 0, nil, fmt.Errorf("header: %w", err)
 	}
 	if string(h[:7]) != stateMagic[:7] || crc32.Checksum(h[:16], castagnoli) != binary.BigEndian.Uint32(h[16:]) {
-		return 0, 0, fmt.Errorf("%w: header % x", ErrBadState, h)
+		return 0, nil, fmt.Errorf("%w: header % x", ErrBadState, h)
 	}
 	if err := versions.Check(uint64(h[7]), uint64(stateMagic[7])); err != nil {
-		return 0, 0, err
+		return 0, nil, err
 	}
-	z, err := zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(64<<20))
+	z, err = zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(64<<20))
+	return binary.BigEndian.Uint64(h[8:]), z, err
+}
+
+// ClusterOfState returns the cluster id in what [WriteState] wrote, and reads only the beginning.
+func ClusterOfState(r io.Reader) (string, error) {
+	_, z, err := openState(r)
+	if err != nil {
+		return "", err
+	}
+	defer z.Close()
+	return fsm.ClusterOfSnapshot(z)
+}
+
+// ReadState replaces a state by what [WriteState] wrote.  After an error the state is unchanged.
+func ReadState(r io.Reader, s *fsm.State) (index uint64, bytes int64, err error) {
+	index, z, err := openState(r)
 	if err != nil {
 		return 0, 0, err
 	}
@@ -78,7 +94,7 @@ func ReadState(r io.Reader, s *fsm.State) (index uint64, bytes int64, err error)
 	} else if err != nil {
 		return 0, 0, fmt.Errorf("%w: %w", ErrBadState, err)
 	}
-	return binary.BigEndian.Uint64(h[8:]), counted.bytes, nil
+	return index, counted.bytes, nil
 }
 
 // counter counts the bytes that pass.

@@ -25,7 +25,7 @@ import (
 func Command(e *env.Env) *cobra.Command {
 	return env.NewGroup("backup", "Back up and restore a cluster",
 		`backup saves the cluster's data to a file, and shows what a backup file contains.  "pyro-cluster restore" starts a new cluster from a backup.`,
-		newSave(e), newInspect(e), RestoreCommand(e))
+		newSave(e), newInspect(e), newRemove(e), RestoreCommand(e))
 }
 
 func newSave(e *env.Env) *cobra.Command {
@@ -246,7 +246,10 @@ already contain a node's data.  If FILE is "-", the command reads standard input
 
 Start the first node with "pyro-cluster server --data-dir DIR".  Start the other nodes with empty data directories, and with the first node's
 address in --join.  Do not restore the backup on every node, because each would form its own cluster.  Stop the nodes of the old cluster: they
-cannot join the new one.
+cannot join the new one, and the restored node exits at its first start if another cluster answers at its --join.
+
+Replicated Python objects are suspended until "pyro-cluster replicate resume".  The scheduled backups of the old cluster stay until
+"pyro-cluster backup remove" deletes them.
 
 "pyro-cluster restore" and "pyro-cluster backup restore" are the same command.`,
 		Example: `  pyro-cluster restore pyro.backup --data-dir /var/lib/pyro-cluster

@@ -6,9 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/backups"
 )
 
 // The directory has a snapshot and a log behind it.  It opens as the release left it, and again
@@ -89,6 +92,25 @@ func TestBackup(t *testing.T) {
 }
 
 // A backup without events has the names and the state of every object.  Its topics are empty, but have their groups.
+// The schedule tells the backups of its cluster from those of others by their beginning.
+func TestClusterOfBackup(t *testing.T) {
+	forEachRelease(t, "files", func(f *fixture) {
+		for _, name := range []string{"pyro.backup", "no-events.backup"} {
+			if _, err := os.Stat(f.path(name)); err != nil && name != "pyro.backup" {
+				continue // the release had no such backups
+			}
+			backup, err := backups.Read(f.path(name))
+			must(f.T, err)
+			dir := f.TempDir()
+			must(f.T, os.Rename(f.path(name), filepath.Join(dir, "pyro-20260101T000000Z.backup")))
+			sets, err := backups.List(dir)
+			if want := backup.View.ClusterID(); err != nil || want == "" || len(sets) != 1 || sets[0].Cluster != want {
+				f.Errorf("%s: got %+v, %v, want cluster %q", name, sets, err, want)
+			}
+		}
+	})
+}
+
 func TestBackupWithoutEvents(t *testing.T) {
 	forEachRelease(t, "no-events", func(f *fixture) {
 		f.compare("no-events")

@@ -24,6 +24,7 @@ const (
 	FormatHeld          = "format_held"
 	ACLFileDiffers      = "acl_file_differs"
 	BackupFailing       = "backup_failing"
+	OtherBackups        = "other_backups"
 	GroupDown           = "group_down"
 	GroupExpired        = "group_expired"
 	MemberFailing       = "member_failing"
@@ -122,6 +123,7 @@ var Kinds = []Kind{
 	{StateLarge, "PyroReplicatedStateLarge"},
 	{ReplicatedNote, ""},
 	{ACLFileDiffers, ""},
+	{OtherBackups, ""},
 	{FormatHeld, ""},
 	{WrongClock, "PyroClockWrong"},
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster"
+	"github.com/pyro-cluster/pyro-cluster/cluster/backups"
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/memberstats"
@@ -68,7 +69,10 @@ type Options struct {
 	// Backup returns the Unix time of the latest backup.  It is nil if the node saves none.
 	Backup      func() int64
 	BackupEvery time.Duration
-	HoldsFormat bool // see cluster.Options.HoldFormat
+	// OtherBackups returns the backups in BackupDir that are not this cluster's.  It may be nil.
+	OtherBackups func() []backups.Set
+	BackupDir    string
+	HoldsFormat  bool // see cluster.Options.HoldFormat
 	// ACLDiffers reports whether the node's configured ACL differs from the one in force.  It
 	// returns an error if that start would reject the rules.  It may be nil.
 	ACLDiffers func() (bool, error)

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster"
+	"github.com/pyro-cluster/pyro-cluster/cluster/backups"
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/auth"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
@@ -314,6 +315,14 @@ func TestConditions(t *testing.T) {
 		"a wrong clock":                  {func(n *fakeNode) { n.clocks = map[string]time.Duration{"n2": -time.Hour} }, diagnosis.WrongClock, 0, "n2 is 1h0m0s behind"},
 		"no backups": {func(n *fakeNode) { n.opts.BackupEvery, n.opts.Backup = time.Hour, func() int64 { return 0 } },
 			diagnosis.BackupFailing, 15 * time.Minute, "n1 saves no backups"},
+		"backups of another cluster": {func(n *fakeNode) {
+			n.opts.BackupDir = "/backups"
+			n.opts.OtherBackups = func() []backups.Set { return []backups.Set{{Cluster: "c-old", Files: []string{"a", "b"}}} }
+		}, diagnosis.OtherBackups, 0, "backup remove /backups --cluster c-old"},
+		"an unreadable backup": {func(n *fakeNode) {
+			n.opts.BackupDir = "/backups"
+			n.opts.OtherBackups = func() []backups.Set { return []backups.Set{{Files: []string{"a"}}} }
+		}, diagnosis.OtherBackups, 0, "backup remove /backups/a"},
 		"a full disk": {func(n *fakeNode) {
 			n.do(fsm.Command{Kind: fsm.KindPutNode, Node: fsm.Node{ID: "n2"}}, fsm.Command{Kind: fsm.KindDiskFull, Node: fsm.Node{ID: "n2"}})
 		}, diagnosis.TopicsFull, 0, "n2"},

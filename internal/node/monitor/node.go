@@ -29,6 +29,7 @@ func (c *checker) checkNode(s cluster.Stats) {
 		}
 	}
 	c.report(v.Conditions(c.Name)...)
+	c.noteOtherBackups()
 	c.report(c.Clients.conditions(c.Name)...)
 	for _, l := range c.node.LostEvents() {
 		c.report(naming.Condition{

@@ -12,7 +12,7 @@ import (
 func NewBackups(reg prometheus.Registerer, every time.Duration, latest func() int64) error {
 	at := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "pyro_backup_timestamp_seconds",
-		Help: "When the newest backup in --backup-dir was made, in Unix time, 0 if there is none; absent without that flag.",
+		Help: "When this cluster's newest backup in --backup-dir was made, in Unix time, 0 if there is none; absent without that flag.",
 	}, func() float64 { return float64(latest()) })
 	interval := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "pyro_backup_interval_seconds", Help: "How often the node saves a backup (--backup-every).",
