@@ -213,7 +213,8 @@ class BaseLock(Generic[E]):
         finally:
             self._turn.release(ticket)
 
-    async def _exit(self, *, has_failed: bool) -> None:
+    async def _exit(self, exc_info: tuple[object, ...]) -> None:
+        has_failed = bool(exc_info) and exc_info[0] is not None
         was_lost = await self._release()
         if was_lost and not has_failed and not self._is_election:
             raise LockLost(
@@ -297,8 +298,8 @@ class Lock(BaseLock[threading.Event]):
         run(self._enter())
         return self
 
-    def __exit__(self, kind: type[BaseException] | None = None, *_: object) -> None:
-        run(self._exit(has_failed=kind is not None))
+    def __exit__(self, *exc_info: object) -> None:
+        run(self._exit(exc_info))
 
 
 class AsyncLock(BaseLock[asyncio.Event]):
@@ -370,5 +371,5 @@ class AsyncLock(BaseLock[asyncio.Event]):
         await self._enter()
         return self
 
-    async def __aexit__(self, kind: type[BaseException] | None = None, *_: object) -> None:
-        await self._exit(has_failed=kind is not None)
+    async def __aexit__(self, *exc_info: object) -> None:
+        await self._exit(exc_info)
