@@ -12,6 +12,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
+	"github.com/pyro-cluster/pyro-cluster/server/servertest"
 )
 
 // TestEvents publishes with the command line at one node what it subscribes to at another.
@@ -284,4 +285,26 @@ func testJobCommands(t *testing.T, nodes string) {
 	want("requeued 0 jobs left 1 letter", "requeue", "jobs", "--durable", "workers")
 	want("workers 1 1 0", "info", "jobs")
 	want(`"id":"job-1","message":"failing"`, "sub", "jobs", "--durable", "workers", "--count", "1", "-o", "json")
+}
+
+func TestCreatingATopicAgain(t *testing.T) {
+	t.Parallel()
+	ns := servertest.Start(t, 1).Addrs()[0]
+	for _, step := range []struct {
+		flags, want string
+		code        int
+	}{
+		{"--max-events 2", "created t", env.ExitOK},
+		{"", "t exists already", env.ExitOK},
+		{"--max-events 2", "t exists already", env.ExitOK},
+		{"--keep 1h", "--replace", env.ExitFailed},
+		{"--max-events 0", "--max-events 2, and you have asked for none", env.ExitFailed},
+		{"--max-events 0 --replace", "replaced the limits of t", env.ExitOK},
+		{"--keep 0", "t exists already", env.ExitOK},
+	} {
+		r := cli(t, append([]string{"events", "create", "t", "--ns", ns}, strings.Fields(step.flags)...)...)
+		if r.code != step.code || !strings.Contains(r.stdout+r.stderr, step.want) {
+			t.Errorf("create %s: got exit %d, %q, %q, want %d and %q", step.flags, r.code, r.stdout, r.stderr, step.code, step.want)
+		}
+	}
 }

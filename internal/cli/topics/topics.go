@@ -2,14 +2,17 @@
 package topics
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
@@ -58,14 +61,12 @@ limits than the topic has, unless you add --replace.`,
 				return env.UsageError(fmt.Errorf("--max-events is %d", maxEvents), "give a number of events, or 0 for no limit")
 			}
 			return call(e, cmd, func(ctx context.Context, c *events.Client) error {
-				create := c.CreateTopic
-				if replaces {
-					create = c.ReplaceTopicOptions
-				}
-				if err := create(ctx, args[0], o); err != nil {
+				hasLimits := slices.ContainsFunc([]string{"keep", "max-bytes", "max-events"}, cmd.Flags().Changed)
+				outcome, err := create(ctx, c, args[0], o, hasLimits, replaces)
+				if err != nil {
 					return err
 				}
-				return printDone(e, cmd, "created", args[0])
+				return e.Print(cmd.OutOrStdout(), map[string]string{"created": args[0]}, func(w io.Writer) { escape.Fprintf(w, outcome, env.Printable(args[0])) })
 			})
 		},
 	}
@@ -75,6 +76,32 @@ limits than the topic has, unless you add --replace.`,
 	flags.Int64Var(&maxEvents, "max-events", 0, "maximum `number` of stored events; 0 means no limit")
 	flags.BoolVar(&replaces, "replace", false, "replace all limits of an existing topic: one that you leave out is removed, and a lower one drops events at once")
 	return cmd
+}
+
+// create creates a topic, and returns the format of the line that says what has happened.  hasLimits
+// means that the command names limits, if only as zeros.
+func create(ctx context.Context, c *events.Client, topic string, o events.TopicOptions, hasLimits, replaces bool) (outcome string, err error) {
+	before, err := c.TopicStatus(ctx, topic)
+	switch {
+	case errors.Is(err, events.ErrUnknownTopic), errors.Is(err, python.PermissionError): // creating needs no right to read
+		outcome = "created %s\n"
+	case err != nil:
+		return "", err
+	case replaces:
+		outcome = "replaced the limits of %s\n"
+	default:
+		outcome = "%s exists already\n"
+	}
+	if replaces {
+		return outcome, c.ReplaceTopicOptions(ctx, topic, o)
+	}
+	// The nodes cannot tell a request for no limits from one that leaves them open.
+	before.Settings = ""
+	if hasLimits && o == (events.TopicOptions{}) && before.TopicOptions != o {
+		return "", env.Fail(env.ExitFailed, fmt.Errorf("topic %q has the limits --keep %s --max-bytes %d --max-events %d, and you have asked for none",
+			topic, cmp.Or(formatAge(before.Keep), "0"), before.MaxBytes, before.MaxEvents), "add --replace to remove them")
+	}
+	return outcome, c.CreateTopic(ctx, topic, o)
 }
 
 // call runs f with a client, for at most --timeout.
