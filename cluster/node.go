@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftext"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/segments"
@@ -144,10 +145,11 @@ func (n *Node) open(ctx context.Context) (err error) {
 		Hello: a.hello, Admit: a.admit, IsMember: a.isMember,
 		Verify: n.guard.verify, Refused: n.guard.refused, Serve: n.responder.serve,
 	})
-	if err := n.checkFirstStart(n.ctx); err != nil {
-		return err
-	}
-	if err := n.guard.introduce(n.ctx, n.peers, n.links); err != nil {
+	// Both wait for silent addresses, so they run side by side.
+	checks, checking := errgroup.WithContext(n.ctx)
+	checks.Go(func() error { return n.checkFirstStart(checking) })
+	checks.Go(func() error { return n.guard.introduce(checking, n.peers, n.links) })
+	if err := checks.Wait(); err != nil {
 		return err
 	}
 	if err := n.startRaft(); err != nil {

@@ -18,8 +18,8 @@ func (c *checker) noteOtherBackups() {
 		count := display.Count(len(set.Files), "backup")
 		note := naming.Condition{Kind: diagnosis.OtherBackups, Warning: true}
 		if set.Cluster != "" {
-			note.What = fmt.Sprintf("%s keeps %s of another cluster, %s, in %s (%d bytes)", c.Name, count, set.Cluster, c.BackupDir, set.Bytes)
-			note.Do = fmt.Sprintf(`If this cluster has lost its data, restore one.  If you no longer need them, run "pyro-cluster backup remove %s --cluster %s" on that machine`,
+			note.What = fmt.Sprintf("%s keeps %s of another cluster, %s, in %s (%d bytes, up to %s)", c.Name, count, set.Cluster, c.BackupDir, set.Bytes, set.Files[len(set.Files)-1])
+			note.Do = fmt.Sprintf(`They may be the only copy of that cluster's data.  Once you have restored it, or no longer need it, run "pyro-cluster backup remove %s --cluster %s" on that machine`,
 				display.ShellWord(filepath.ToSlash(c.BackupDir)), display.ShellWord(set.Cluster))
 		} else {
 			oldest := filepath.ToSlash(filepath.Join(c.BackupDir, set.Files[0]))

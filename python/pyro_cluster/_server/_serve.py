@@ -143,7 +143,7 @@ def serve(
             first is outermost. By default there are none.
         health: A plain or `async` function without arguments, which is called once a second. While it returns a false
             value other than None, raises, or takes over 5 seconds, the server is not ready, and calls go to the members
-            that are. The first call comes before the server joins, so it may go on loading in the background.
+            that are. The first call comes before the server joins. If no member is ready, all of them get calls.
             By default there is no such check. This excludes `replicated`.
         max_table_bytes: The size in bytes of the keys and entries of all tables together. A call that would grow them
             beyond it fails. The default is 256 MiB. This needs `replicated`.
