@@ -3,7 +3,6 @@ package events
 import (
 	"cmp"
 	"context"
-	"errors"
 	"iter"
 	"maps"
 	"slices"
@@ -60,26 +59,31 @@ func (c *Client) readWithoutGap(ctx context.Context, topic string, from uint64) 
 }
 
 // Latest returns the last event of each key in a durable topic, ordered by offset: what log
-// compaction would leave. It reads the whole topic, and holds the result in memory. If retention
-// overtakes it, it begins again.
+// compaction would leave. It reads the whole topic, and holds the result in memory. Events that
+// retention drops before it has reached them do not count.
 func (c *Client) Latest(ctx context.Context, topic string) ([]Event, error) {
-	for {
-		events, err := c.readLatest(ctx, topic)
-		if _, isOvertaken := errors.AsType[*DroppedError](err); !isOvertaken {
-			return events, err
-		}
+	status, err := c.TopicStatus(ctx, topic)
+	if err != nil {
+		return nil, err
 	}
-}
-
-func (c *Client) readLatest(ctx context.Context, topic string) ([]Event, error) {
 	latest := map[string]Event{}
-	for e, err := range c.Replay(ctx, topic, 1) {
+	for next := uint64(1); next <= status.Last; {
+		events, err := c.readOnce(ctx, topic, next, protocol.MaxReplyBytes, 0)
 		if err != nil {
 			return nil, err
 		}
-		if e.Key != "" {
-			e.payload = slices.Clone(e.payload) // do not pin the whole reply
-			latest[e.Key] = e
+		if len(events) == 0 || events[0].Number > next {
+			clear(latest) // the events that were read are dropped too, and the gap may have had newer ones
+		}
+		if len(events) == 0 {
+			break
+		}
+		for _, e := range events {
+			if e.Key != "" {
+				e.payload = slices.Clone(e.payload) // do not pin the whole reply
+				latest[e.Key] = e
+			}
+			next = e.Number + 1
 		}
 	}
 	return slices.SortedFunc(maps.Values(latest), func(a, b Event) int { return cmp.Compare(a.Number, b.Number) }), nil

@@ -1,6 +1,7 @@
 package broker_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -113,6 +114,44 @@ func TestReplayOvertakenByRetention(t *testing.T) {
 		}
 		got, err := replayed(t, c, 1, func() { purge(t, s, 6) })
 		wantDropped(t, err, uint64(len(got))+1, 6)
+	})
+}
+
+// overtakingCluster replaces all events of the topic before each read.  The keys are their offsets.
+type overtakingCluster struct {
+	*broker.Standalone
+	t *testing.T
+}
+
+func (c overtakingCluster) ReadEvents(ctx context.Context, topic string, from uint64, maxBytes int) ([]fsm.Event, error) {
+	t, _ := c.LocalView().Topic(topic)
+	if t.Last > 100 {
+		return nil, fsm.ErrEventsLost // the reader would never finish
+	}
+	if from > 1 {
+		for i := range uint64(4) {
+			e := fsm.NewEvent{Key: fmt.Sprint(t.Last + 1 + i), Data: make([]byte, protocol.MaxReplyBytes/2)}
+			if _, err := c.Apply(ctx, fsm.Command{Kind: fsm.KindAppend, Name: topic, Events: []fsm.NewEvent{e}}); err != nil {
+				return nil, err
+			}
+		}
+		purge(c.t, c.Standalone, t.Last+1)
+	}
+	return c.Standalone.ReadEvents(ctx, topic, from, maxBytes)
+}
+
+func TestLatestEndsThoughRetentionKeepsOvertakingIt(t *testing.T) {
+	t.Parallel()
+	wrap := func(s *broker.Standalone) broker.Cluster { return overtakingCluster{s, t} }
+	onCluster(t, wrap, func(t *testing.T, c *events.Client, _ *broker.Standalone, _ *fakeNet) {
+		mustCreate(t, c, "t", events.TopicOptions{})
+		for range 4 {
+			mustAppend(t, c, "t", events.NewEvent{Key: "dropped", Message: make([]byte, protocol.MaxReplyBytes/2)})
+		}
+		latest, err := c.Latest(t.Context(), "t")
+		if err != nil || len(latest) == 0 || latest[0].Key == "dropped" {
+			t.Errorf("got %d events, %v, want some, and none that may be outdated", len(latest), err)
+		}
 	})
 }
 
