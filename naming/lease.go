@@ -152,7 +152,8 @@ func (l *Lease) hasEnded() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.checkLocked(l)
-	return l.life.Err() != nil
+	isOnlyUnrenewed := r.closed && l.until.sub(r.now()) > 0 // the nodes keep it after the client's Close
+	return l.life.Err() != nil && !isOnlyUnrenewed
 }
 
 // isWithinTTL reports whether the nodes cannot have let the lease expire yet.

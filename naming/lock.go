@@ -20,7 +20,7 @@ import (
 // LockOptions configure [Coordinator.Lock].  The zero value waits until the lock is free.
 type LockOptions struct {
 	// Value describes the holder to others, see [Coordinator.Holder].  With the holder's address as
-	// the value, a lock is a leader election.
+	// the value, a lock is a leader election.  Any value makes it one, so [Lock.Unlock] reports no loss.
 	Value string
 	// TTL is how long the lock stays held after this program dies.  Zero means [DefaultTTL].
 	TTL time.Duration

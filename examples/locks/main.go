@@ -35,7 +35,7 @@ func main() {
 
 // addLocked waits until this program holds the lock, and adds 1.
 func addLocked(ctx context.Context, ns *naming.Client, file string) error {
-	lock, err := ns.Lock(ctx, "number", naming.LockOptions{Value: "Go"})
+	lock, err := ns.Lock(ctx, "number", naming.LockOptions{})
 	if err != nil {
 		return err
 	}

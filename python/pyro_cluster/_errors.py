@@ -201,7 +201,7 @@ class RemoteError(PyroError):
 class LockLost(PyroError):
     """A lock was lost while its `with` block ran, so another program may have held it at the same time.
 
-    The end of the block raises this, unless another exception is under way. So the block has run, and its effects
+    The end of the block raises this, unless the block itself raises. So the block has run, and its effects
     remain. An election does not raise it. `docs/locks.md#when-the-holder-dies` is the guide.
 
     Example:

@@ -198,6 +198,7 @@ class Renewer:
         else:
             for grant in grants:
                 if grant.id in ended:
+                    grant.renewed = -math.inf
                     self._lose(grant, "it has expired or was revoked")
                 elif not grant.is_overdue():  # a lease that was seen as lost stays lost
                     grant.renewed = max(grant.renewed, sent)
@@ -257,7 +258,8 @@ class BaseLease(Generic[E]):
             return False
         self._owned = False
         renewer = self._grant.renewer
-        was_alive = renewer.remove(self._grant) and self._grant.time_left() > 0
+        renewer.remove(self._grant)
+        was_alive = self._grant.time_left() > 0  # also after the client was closed, which revokes nothing
         if timeout is None:
             timeout = min(self.ttl, renewer.client.timeout)
         existed = None

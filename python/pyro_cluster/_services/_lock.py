@@ -234,8 +234,8 @@ class Lock(BaseLock[threading.Event]):
     the lock's timeout passes. Otherwise it raises what `acquire` does.
 
     **A loss does not interrupt your block.** If this process cannot renew the lock within its TTL, another gets it
-    while the block keeps running. The end of the block then raises `LockLost`, except in an election or if another
-    exception is under way. In long work, check `held` or wait for `lost`. To protect a storage, send `fence` with each
+    while the block keeps running. The end of the block then raises `LockLost`, except in an election or if the block
+    itself raises. In long work, check `held` or wait for `lost`. To protect a storage, send `fence` with each
     write. `docs/locks.md` is the guide.
 
     Attributes:
@@ -310,7 +310,7 @@ class AsyncLock(BaseLock[asyncio.Event]):
     `TimeoutError` if the lock's timeout passes. Otherwise it raises what `acquire` does.
 
     **A loss does not interrupt your block.** The end of the block raises `LockLost`, except in an election or if
-    another exception is under way. In long work, check `held` or wait for `lost`. To protect a storage, send `fence`
+    the block itself raises. In long work, check `held` or wait for `lost`. To protect a storage, send `fence`
     with each write. A task renews the lock, so blocking the event loop for most of the TTL loses it.
 
     Attributes:

@@ -8,6 +8,7 @@ import pyro_cluster as pc
 import pytest
 from pyro_cluster._services import _lease
 from runtimes import blocking_only
+from waiting import wait_until
 
 TTL = 3600  # so that no renewal notices a loss
 
@@ -17,18 +18,19 @@ def name():
     return f"lost-{uuid.uuid4().hex}"
 
 
+def revoke(nodes, name):
+    locks = json.loads(nodes.run("ns", "locks", "--output", "json"))
+    [lock] = (lock for lock in locks if lock["name"] == name)
+    nodes.run("call", "PYRONAME:Pyro.NameServer", "revoke", lock["lease"])
+
+
 @pytest.fixture(params=["paused", "revoked"])
 def lose(request, shared_cluster, name, monkeypatch):
     def pause():
         awake = _lease._now
         monkeypatch.setattr(_lease, "_now", lambda: awake() + TTL)
 
-    def revoke():
-        locks = json.loads(shared_cluster.run("ns", "locks", "--output", "json"))
-        [lock] = (lock for lock in locks if lock["name"] == name)
-        shared_cluster.run("call", "PYRONAME:Pyro.NameServer", "revoke", lock["lease"])
-
-    return pause if request.param == "paused" else revoke
+    return pause if request.param == "paused" else lambda: revoke(shared_cluster, name)
 
 
 def test_a_block_that_has_lost_its_lock_raises_and_the_lock_can_be_used_again(cluster, name, lose):
@@ -73,3 +75,19 @@ def test_a_forked_child_leaves_the_block_of_its_parent_quietly(cluster, name):
         if pid == 0:
             os._exit(status)
     assert os.waitpid(pid, 0)[1] == 0
+
+
+def test_closing_the_connection_in_the_block_is_no_loss(cluster, name):
+    with cluster.lock(name, ttl=TTL) as lock:
+        cluster.close()
+        assert not lock.held
+
+
+def test_a_noticed_revocation_is_a_loss_after_the_connection_is_closed(cluster, shared_cluster, name):
+    def be_revoked_and_close(lock):
+        revoke(shared_cluster, name)
+        wait_until(lock.lost.is_set)
+        cluster.close()
+
+    with pytest.raises(pc.LockLost), cluster.lock(name, ttl=3) as lock:
+        be_revoked_and_close(lock)
