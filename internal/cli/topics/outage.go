@@ -24,7 +24,7 @@ const (
 
 const outageEnded = "the nodes are reachable again"
 
-var errNoQuorum = errors.New("no quorum of the nodes answers")
+var errNoQuorum = errors.New("no quorum of the nodes has confirmed the lines")
 
 // outage is the result of checking the nodes.  The zero value means that the pipe need not wait for them.
 type outage struct {
@@ -121,12 +121,8 @@ func (p *pipe) checkAfterPause(ctx context.Context, c *events.Client) outage {
 	if found := checkNodes(ctx, c); found.cause != nil || p.live {
 		return found
 	}
-	ctx, cancel := context.WithTimeout(ctx, outageCheckTimeout)
-	defer cancel()
-	if _, err := c.TopicStatus(ctx, p.topic); errors.Is(err, context.DeadlineExceeded) {
-		return outage{cause: errNoQuorum}
-	}
-	return outage{}
+	deadline.Sleep(ctx, outageCheckTimeout) // the end of the batch ends this, and the caller then ignores the result
+	return outage{cause: errNoQuorum}
 }
 
 // checkNodes makes one call.  Any reply to it, even an exception, shows that there is no outage.

@@ -328,7 +328,7 @@ func offsetOf(ctx context.Context, c *events.Client, topic, flag, text string) (
 	place, err := parsePlace(text)
 	switch {
 	case err != nil:
-		return 0, env.UsageError(fmt.Errorf("%s: %w", flag, err), "give first, last, an offset, a time such as 2026-01-31T12:00:00Z, or an age such as 2h")
+		return 0, env.UsageError(fmt.Errorf("%s: %w", flag, err), "give first, last, an offset, a time such as 2026-01-31T12:00:00Z, or an age such as 2h; sub also takes new")
 	case place.last:
 		s, err := c.TopicStatus(ctx, topic)
 		return max(s.Last, 1), err

@@ -530,7 +530,8 @@ class Cluster:
                 A consumer group has exactly one topic.
             durable: The name of the consumer group. By default the subscription is an ordinary one.
             start: Where a new consumer group begins. That is `"first"` for the oldest event, which is the default,
-                `"new"` for the next event, or an offset from 1. A group that exists goes on where it was.
+                `"new"` for the next event, or an offset from 1. A group that exists goes on where it was, and one
+                that has waited for its topic begins with the first event.
             ack_wait: Seconds after which an event that is not acknowledged comes again, from 1 to 86400. The default is
                 30.
             max_attempts: The number of delivery attempts after which an event moves to the dead-letter topic,

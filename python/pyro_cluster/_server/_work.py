@@ -52,7 +52,8 @@ def work(
             seconds or `backoff`, whichever is more. The default is 1.
         type: A type hint to which `job.data` is converted. By default that is plain data.
         start: Where a new consumer group begins. That is `"first"` for the oldest event, which is the default, `"new"`
-            for the next event, or an offset from 1. A group that exists goes on where it was.
+            for the next event, or an offset from 1. A group that exists goes on where it was, and one that has waited
+            for its topic begins with the first event.
         ack_wait: Seconds for which the worker may be silent before its jobs go to others, from 1 to 86400. The default
             is 30. It does not limit how long a job runs.
         cluster: The address of the nodes, or a connection whose settings the worker uses for one of its own. By default

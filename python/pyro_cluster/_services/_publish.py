@@ -121,6 +121,9 @@ class Publisher:
         event = sized(id.encode()) + sized(key.encode()) + sized(codec + message)
         try:
             return await self._store(topic, event, bool(id), seconds, deadline)
+        except OutcomeUnknown as error:
+            error.args = (f"no quorum of the nodes has confirmed the event for {topic!r} in time: {error}",)
+            raise
         except ValueError as error:
             if not Refusal.UNKNOWN_TOPIC.explains(error):
                 raise
