@@ -10,16 +10,12 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/cluster/backups"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/events/broker"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
 // admin adapts the Raft node to the administration API of the name server and of the web UI.
-type admin struct {
-	cluster.Gated
-	events *broker.Broker
-}
+type admin struct{ cluster.Gated }
 
 func (a admin) Nodes(ctx context.Context) ([]naming.NodeInfo, error) {
 	members, err := a.Members(ctx)
@@ -55,12 +51,7 @@ func (a admin) TransferLeadership(ctx context.Context, to string) error {
 }
 
 func (a admin) RemoveNode(ctx context.Context, id string) error {
-	id = a.idOf(ctx, id)
-	a.events.Relieve(ctx, id)
-	if err := ctx.Err(); err != nil {
-		return adminError(err) // The client's next attempt goes on waiting.
-	}
-	return adminError(a.RemoveMember(ctx, id))
+	return adminError(a.RemoveMember(ctx, a.idOf(ctx, id)))
 }
 
 func (a admin) Backup(ctx context.Context, events bool) (io.WriterTo, error) {

@@ -100,7 +100,10 @@ func newClusterRemove(e *env.Env) *cobra.Command {
 		Use:   "remove NODE",
 		Short: "Remove a node from the cluster permanently",
 		Long: `remove removes a node from the cluster. NODE is a host, a name or an id. If the node is running, it stops. Its id is never
-accepted again, so it can only rejoin with an empty data directory. The removal is refused if the cluster would lose its quorum.`,
+accepted again, so it can only rejoin with an empty data directory. The removal is refused if the cluster would lose its quorum.
+
+The removal does not wait for stock Pyro listeners. Those of a running node lose the events that it has queued, and another node
+calls them after 5 s. To let the node finish those events, stop it first.`,
 		Example: "  pyro-cluster cluster remove n-7e537397",
 		Args:    env.Exactly("NODE"),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -117,11 +117,8 @@ func (b *Broker) Message(ctx context.Context, from string, body []byte) ([]byte,
 	if len(body) == 1 && body[0] == stoppingRequest {
 		return varint.AppendBool(nil, b.callbacks.draining.Load()), nil
 	}
-	if len(body) == 1 && body[0] == removalRequest {
-		return varint.AppendBool(nil, b.callbacks.delaysRemoval()), nil
-	}
-	if len(body) > 0 && (body[0] == askHasWork || body[0] == askMayFinish) {
-		return b.callbacks.receiveQuestion(from, body)
+	if len(body) > 0 && (body[0] == askHasWork || body[0] == askMayFinish || body[0] == askPosition) {
+		return b.callbacks.receiveQuestion(ctx, from, body)
 	}
 	return b.peers.receive(from, body)
 }
@@ -150,14 +147,6 @@ func (b *Broker) Drain(ctx context.Context) {
 	b.streams.drain()
 	b.callbacks.drain(ctx)
 	b.cursors.awaitPushConsumers(ctx)
-}
-
-// Relieve moves the ordinary callbacks away from a node that is about to be removed, and waits for up to
-// 5 s until its calls have returned, or ctx ends. After the removal, the new owners could not ask it.
-func (b *Broker) Relieve(ctx context.Context, node string) {
-	if b.isRunning() {
-		b.callbacks.relieve(ctx, node)
-	}
 }
 
 // Stats returns the current counters and gauges.

@@ -44,6 +44,7 @@ type host struct {
 	ctx     context.Context
 	wg      sync.WaitGroup // goroutines that end with ctx
 	started chan struct{}  // closed when all callbacks are loaded
+	probers probers
 	counters
 }
 

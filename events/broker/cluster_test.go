@@ -57,7 +57,14 @@ type FakeNode struct {
 	silent bool       // does not answer, and reaches nobody
 	old    *fsm.View  // all that it knows until it asks the leader; nil if it knows everything
 	leads  bool
-	hangs  bool // answers other nodes, but cannot catch up with the log
+	hangs  bool        // answers other nodes, but cannot catch up with the log
+	unseen []fakeEntry // what it has missed meanwhile
+}
+
+// fakeEntry is the changes of a log entry, and the state after it.
+type fakeEntry struct {
+	changes []fsm.Change
+	view    *fsm.View
 }
 
 // NewFakeCluster starts nodes, of which the first leads. Call it within [synctest.Test]: on a real
@@ -73,7 +80,7 @@ func newFakeClusterWithTLS(t *testing.T, config *tls.Config, ids ...string) *Fak
 	c := &FakeCluster{t: t, tls: config, State: fsm.New(), Net: fakenet.New(t), nodes: map[string]*FakeNode{}}
 	c.State.Observe(func(changes []fsm.Change) {
 		for _, n := range c.nodes { // Apply holds c.mu
-			n.Broker.Changes(changes)
+			n.observe(changes)
 		}
 	})
 	c.State.Store(c.events.write)
@@ -208,12 +215,35 @@ func (n *FakeNode) lag() {
 
 var errSilent = errors.New("no way to the other nodes")
 
-// setHangs makes the node's disk hang, or work again.
+// observe passes changes to the broker, or keeps them while the node's disk hangs.
+func (n *FakeNode) observe(changes []fsm.Change) {
+	n.mu.Lock()
+	hangs := n.hangs
+	if hangs {
+		n.unseen = append(n.unseen, fakeEntry{slices.Clone(changes), n.c.State.View()})
+	}
+	n.mu.Unlock()
+	if !hangs {
+		n.Broker.Changes(changes)
+	}
+}
+
+// setHangs makes the node's disk hang, or work again. The node then applies the entries that it has missed.
 func (n *FakeNode) setHangs(hangs bool) {
-	n.lag()
+	n.c.mu.Lock()
+	defer n.c.mu.Unlock()
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.hangs = hangs
+	for _, entry := range n.unseen {
+		n.old = entry.view
+		n.mu.Unlock()
+		n.Broker.Changes(entry.changes)
+		n.mu.Lock()
+	}
+	n.hangs, n.unseen, n.old = hangs, nil, nil
+	if hangs {
+		n.old = n.c.State.View()
+	}
 }
 
 func (n *FakeNode) View(ctx context.Context) (*fsm.View, error) {

@@ -26,6 +26,14 @@ type appendedRange struct {
 	publisher               protocol.PublisherID
 }
 
+// event converts a stored event of the range. It returns false if live subscribers cannot get it.
+func (g appendedRange) event(stored *fsm.Event) (protocol.Event, bool) {
+	if n := len(stored.Data); n == 0 || n > protocol.MaxEventBytes {
+		return protocol.Event{}, false
+	}
+	return protocol.Event{Topic: g.topic, Time: time.Unix(0, stored.Time), Publisher: g.publisher, Sequence: stored.Number, Serializer: stored.Data[0], Payload: stored.Data[1:]}, true
+}
+
 func newFeed(r *router) *feed { return &feed{router: r, queue: make(chan appendedRange, 1024)} }
 
 // begin is called after the callbacks are loaded, and before the node accepts other subscribers.
@@ -132,6 +140,7 @@ func (f *feed) deliver(g appendedRange) {
 		return
 	}
 	f.known[g.topic] = g
+	f.note(&trailEntry{g, from})
 	for from <= g.last && f.hasSubscribers(g.topic) {
 		events, err := f.cluster.ReadEvents(f.ctx, g.topic, from, protocol.BatchBytes)
 		if err != nil || len(events) == 0 || events[0].Number != from {
@@ -171,12 +180,12 @@ func (f *feed) route(g appendedRange, events []fsm.Event) {
 		if stored.Number > g.last {
 			break
 		}
-		if n := len(stored.Data); n == 0 || n > protocol.MaxEventBytes {
+		e, ok := g.event(stored)
+		if !ok {
 			end()
 			f.missTopicLocked(g.topic, loss{lost: 1})
 			continue
 		}
-		e := protocol.Event{Topic: g.topic, Time: time.Unix(0, stored.Time), Publisher: g.publisher, Sequence: stored.Number, Serializer: stored.Data[0], Payload: stored.Data[1:]}
 		if !run.takes(&e) {
 			end()
 		}

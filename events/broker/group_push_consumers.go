@@ -206,7 +206,7 @@ func (cs *pushConsumers) start(t *fsm.Topic, x *fsm.Cursor, l consumer, timeout 
 	m.ahead = &readAhead{subscription: x.Created}
 	c := &pushConsumer{member: m, topic: t.Created, consumer: l, timeout: timeout, running: map[uint64]time.Time{},
 		handled: make(chan uint64, maxQueuedAcks), slots: make(chan struct{}, maxOverdue), done: make(chan struct{})}
-	c.proxy = c.newProxy(uri, cs.proxy, l.serializer, func() bool {
+	c.proxy = c.newProxy(uri, cs.proxy, &cs.probers, l.serializer, func() bool {
 		c.stateMu.Lock()
 		by := c.consumer.by
 		c.stateMu.Unlock()

@@ -13,9 +13,16 @@ import (
 
 const (
 	handOverTimeout = 2 * time.Second
-	reassignPeriod  = 100 * time.Millisecond
-	drainPoll       = 5 * time.Millisecond
-	maxAssignments  = 1000 // limit per command
+
+	// A stopping node begins calls for queued events for only so long. The rest of its time is for the
+	// last of these calls. The limit is short if no other node has taken the callback, because publishers
+	// then go on filling the queue, and the node's streams have already ended.
+	backlogTimeout        = 10 * time.Second
+	unmovedBacklogTimeout = 2 * time.Second
+
+	reassignPeriod = 100 * time.Millisecond
+	drainPoll      = 5 * time.Millisecond
+	maxAssignments = 1000 // limit per command
 )
 
 // reassign moves the callbacks of unreachable and stalled nodes to others, while this node is the leader.
@@ -53,7 +60,7 @@ func (c *callbacks) assign(ctx context.Context, subs []fsm.Subscriber, reason st
 	for _, sub := range subs {
 		delete(load, sub.Owner)
 	}
-	nodes := slices.DeleteFunc(slices.Sorted(maps.Keys(load)), func(node string) bool { return node != c.self && c.saysYes(ctx, node, stoppingRequest) })
+	nodes := slices.DeleteFunc(slices.Sorted(maps.Keys(load)), func(node string) bool { return node != c.self && c.isStopping(ctx, node) })
 	if len(nodes) == 0 {
 		return
 	}
@@ -80,12 +87,12 @@ func (c *callbacks) assign(ctx context.Context, subs []fsm.Subscriber, reason st
 // reachable while its calls finish, and would take new callbacks down with it.
 const stoppingRequest = 0xd1
 
-// saysYes sends a one-byte request to another node. A slow answer counts as no, and so does an error,
+// isStopping sends stoppingRequest to another node. A slow answer counts as no, and so does an error,
 // with which a node of release 0.10 answers.
-func (c *callbacks) saysYes(ctx context.Context, node string, request byte) bool {
+func (c *callbacks) isStopping(ctx context.Context, node string) bool {
 	ctx, cancel := context.WithTimeout(ctx, suspectAfter)
 	defer cancel()
-	answer, err := c.cluster.Send(ctx, node, []byte{request})
+	answer, err := c.cluster.Send(ctx, node, []byte{stoppingRequest})
 	return err == nil && isYes(answer)
 }
 
@@ -146,6 +153,12 @@ func (c *callbacks) handOver(ctx context.Context) {
 	if view, err := c.cluster.View(ctx); err == nil {
 		c.peers.waitUntil(ctx, func() bool { return c.peers.subscribersVersion >= view.SubscribersVersion() })
 	}
+	unmoved := c.workers()
+	for _, w := range c.runningWorkers() {
+		if !slices.Contains(unmoved, w) {
+			w.stopsAt.CompareAndSwap(nil, new(start.Add(backlogTimeout)))
+		}
+	}
 }
 
 // markLeaving adds this node's workers to c.leaving. It returns the new ones, with their subscribers.
@@ -165,8 +178,13 @@ func (c *callbacks) markLeaving() (subs []fsm.Subscriber, workers []*worker) {
 // drain hands over the callbacks that this node still has. It then waits until none of its workers
 // has work, or ctx ends. The new owners wait for that too, and queue the later events meanwhile.
 func (c *callbacks) drain(ctx context.Context) {
+	stopsAt := time.Now().Add(unmovedBacklogTimeout)
 	c.handOver(ctx)
-	for _, w := range c.runningWorkers() {
+	workers := c.runningWorkers()
+	for _, w := range workers {
+		w.stopsAt.CompareAndSwap(nil, &stopsAt)
+	}
+	for _, w := range workers {
 		for w.hasWork() {
 			if !deadline.Sleep(ctx, drainPoll) {
 				return

@@ -20,17 +20,19 @@ type callback struct {
 	patterns []topic.Pattern
 	worker   *worker // nil unless this node is the owner
 	owner    *peer   // the owner, if it is another node
+	heardOf  uint64  // the latest assignment that another node has asked about; the log may not have it yet
+	trail
 }
 
 // put implements [subscriber].
 func (cb *callback) put(e *routed) wait {
 	switch {
 	case e.revision > 0:
-		// Every node reads these events from its own log. The previous owner delivered those up to
-		// the assignment.
-		if cb.worker == nil || e.revision <= cb.sub.Assigned {
+		// Every node reads these events from its own log.
+		if cb.worker == nil || e.revision <= cb.worker.fedAfter {
 			return nil
 		}
+		cb.position = e.revision
 		return cb.worker.queue.putAndWait(e)
 	case cb.worker != nil:
 		return cb.worker.queue.putAndWait(e)
@@ -69,8 +71,6 @@ type callbacks struct {
 	all     map[string]*callback // keyed by URI
 	running map[string][]*worker // by URI and oldest first, with those that finish after a move
 	leaving map[*worker]bool     // the workers whose callbacks this node has tried to hand over
-
-	removalBegan time.Time // see delaysRemoval
 }
 
 func newCallbacks(r *router, p *peers, proxy core.ProxyOptions) *callbacks {
@@ -162,7 +162,7 @@ func (c *callbacks) update(sub fsm.Subscriber, first bool) {
 	if cb.sub.Modified == sub.Modified && cb.sub.Assigned == sub.Assigned && slices.Equal(cb.sub.Patterns, sub.Patterns) {
 		return
 	}
-	moved := cb.sub.Assigned != sub.Assigned
+	before := cb.sub.Assigned
 	cb.sub = sub
 	c.assigned.RemoveValue(cb)
 	cb.patterns = cb.patterns[:0:0]
@@ -175,7 +175,10 @@ func (c *callbacks) update(sub fsm.Subscriber, first bool) {
 		cb.patterns = append(cb.patterns, p)
 		c.assigned.Add(p, cb)
 	}
-	if moved {
+	if sub.Assigned < cb.heardOf { // noteMove is ahead of the log
+		return
+	}
+	if sub.Assigned != before {
 		cb.release()
 	}
 	cb.owner = nil
@@ -183,7 +186,7 @@ func (c *callbacks) update(sub fsm.Subscriber, first bool) {
 	case sub.Owner != c.self:
 		cb.owner = c.peers.get(sub.Owner)
 	case cb.worker == nil:
-		c.takeOver(cb, moved, first)
+		c.takeOver(cb, before, first)
 	default:
 		cb.worker.by.Store(new(sub.By))
 		cb.worker.queue.configure(policyOf(sub), sub.Queue)
@@ -201,27 +204,33 @@ func policyOf(sub fsm.Subscriber) protocol.Policy {
 	return p
 }
 
-// takeOver starts a worker for a callback.
-func (c *callbacks) takeOver(cb *callback, moved, first bool) {
+// takeOver starts a worker for a callback. Before is the assignment that this node knew until now.
+func (c *callbacks) takeOver(cb *callback, before uint64, first bool) {
 	uri, err := python.ParseURI(cb.sub.URI)
 	if err != nil {
 		c.log.Error("events: subscriber in the state", "uri", cb.sub.URI, "error", err)
 		return
 	}
-	now := time.Now()
 	w := &worker{host: c.host, siblings: c, assigned: cb.sub.Assigned, uri: uri, queue: newQueue(policyOf(cb.sub), cb.sub.Queue, c.drop), modified: cb.sub.Modified}
 	w.by.Store(new(cb.sub.By))
 	w.topic.Store(new(""))
-	w.proxy = w.newProxy(uri, c.proxy, cb.sub.Serializer, func() bool {
+	w.proxy = w.newProxy(uri, c.proxy, &c.probers, cb.sub.Serializer, func() bool {
 		return c.auth.mayCallBack(c.ctx, uri, eventMethod, *w.topic.Load(), *w.by.Load()...)
 	})
+	w.calling.Store(true) // it may inherit events
+	w.fedAfter = max(cb.sub.Assigned, cb.lastRevision())
+	cb.positionOf, cb.position = cb.sub.Assigned, w.fedAfter
 	switch {
 	case first:
+		cb.position = max(cb.position, c.cluster.LocalView().Revision())
 		w.queue.miss(loss{gap: "its node was restarted"})
-	case moved && cb.sub.Previous != "":
-		w.hasPredecessor = true
-		w.begin, w.lendsUntil = now.Add(takeoverDelay), now.Add(backlogTimeout)
-		w.queue.miss(loss{gap: "its node " + cb.sub.Previous + " was lost"})
+	case cb.sub.Assigned != before && cb.sub.Previous != "":
+		w.predecessor = assignment{cb.sub.Previous, before}
+		w.begin, w.lends = time.Now().Add(takeoverDelay), true
+		if node, _ := c.cluster.LocalView().Node(cb.sub.Previous); node.Removed {
+			w.begin, w.lends = time.Now().Add(removalDelay), false
+		}
+		w.missed = loss{gap: "its node " + cb.sub.Previous + " was lost"}
 	}
 	cb.worker = w
 	c.running[uri.String()] = append(c.running[uri.String()], w)

@@ -39,6 +39,7 @@ type fence struct {
 	isGuarded     atomic.Bool // the server of the latest connection enforces the ACL
 
 	dials        *tcpdial.Recorder // makes the connections for calls
+	probers      *probers          // those of the node
 	probeOptions core.ProxyOptions // for connections that carry no call, and so need no lease and no token
 
 	uncheckedAt time.Time // the latest failure that may have been this node's own; see isExcused
@@ -46,8 +47,8 @@ type fence struct {
 
 // newProxy returns the proxy for a callback. Each of its connections carries one call at a time, and
 // each call gets an answer, so that the fence can tell where a request begins.
-func (f *fence) newProxy(uri python.URI, opts core.ProxyOptions, serializer string, mayIdentify func() bool) *core.Proxy {
-	f.mayIdentify = mayIdentify
+func (f *fence) newProxy(uri python.URI, opts core.ProxyOptions, probers *probers, serializer string, mayIdentify func() bool) *core.Proxy {
+	f.probers, f.mayIdentify = probers, mayIdentify
 	if opts.Dial == nil {
 		opts.Dial = tcpdial.Sequential
 	}

@@ -23,7 +23,7 @@ func TestFencedConn(t *testing.T) {
 		l := newListener(t, network)
 		b := New(Options{})
 		w := &worker{host: b.host, uri: l.uri}
-		w.proxy = w.newProxy(l.uri, core.ProxyOptions{Dial: network.Dial}, "", func() bool { return false })
+		w.proxy = w.newProxy(l.uri, core.ProxyOptions{Dial: network.Dial}, &b.probers, "", func() bool { return false })
 		t.Cleanup(func() { w.proxy.Close() })
 		call := func(n int64) error {
 			return w.proxy.Call(t.Context(), "event", nil, map[string]any{"msg": n, "subject": "t", "time": 1.5})

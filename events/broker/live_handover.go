@@ -15,19 +15,20 @@ import (
 // When a callback moves, the worker at its new owner queues the events from then on. It makes no call
 // until the worker at the old owner, its predecessor, has finished, provided that the old owner still answers.
 const (
-	// predecessorTimeout is the longest wait for a predecessor. It is the time that a stopping node has.
-	predecessorTimeout = 20 * time.Second
-	// backlogTimeout is the part of that time in which the predecessor may begin calls for its queued
-	// events. The rest is for the last of these calls.
-	backlogTimeout  = predecessorTimeout / 2
-	predecessorPoll = 50 * time.Millisecond
+	// removalDelay replaces takeoverDelay if the old owner was removed from the cluster. It cannot be asked
+	// any more, but the callback may still be running its last call.
+	removalDelay = 5 * time.Second
+	// resubscribeTimeout is how long a new subscription waits for a call of an earlier one. The program
+	// may have subscribed anew because that call hangs.
+	resubscribeTimeout = 20 * time.Second
+	predecessorPoll    = 50 * time.Millisecond
 )
 
 // question is a message between the workers of one callback. It is encoded as a byte, a uvarint and a
-// string. The answer is one byte, which is 1 for yes. A node of release 0.10 answers with an error.
+// string. The answer is a uvarint, which is 1 for yes. A node of release 0.10 answers with an error.
 type question struct {
 	kind     byte
-	assigned uint64 // [fsm.Subscriber].Assigned of the worker that asks
+	assigned uint64 // [fsm.Subscriber].Assigned of the worker that asks, or for askPosition that of its predecessor
 	uri      string
 }
 
@@ -35,22 +36,29 @@ type question struct {
 const (
 	askHasWork   = 0xcf // does a predecessor at your node still have work?
 	askMayFinish = 0xd0 // does your worker wait for me, so that I may have another lease?
+	askPosition  = 0xd2 // up to which revision has your worker got the events of durable topics?
 )
+
+// assignment is a node's ownership of a callback.
+type assignment struct {
+	node     string
+	assigned uint64 // [fsm.Subscriber].Assigned
+}
 
 // succession is the time at which a worker may begin. Its methods are safe for concurrent use.
 type succession struct {
-	hasPredecessor bool
+	predecessor assignment // zero unless the callback has moved to this worker
 
-	mu         sync.Mutex // guards what follows
-	begin      time.Time  // when the leases of all predecessors have expired
-	lendsUntil time.Time  // until when a predecessor can get another lease; zero once the worker has begun
+	mu    sync.Mutex // guards what follows
+	begin time.Time  // when the leases of all predecessors have expired
+	lends bool       // a predecessor can get another lease
 }
 
 // lend postpones the beginning by one lease, and reports whether that was still possible.
 func (s *succession) lend() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !time.Now().Before(s.lendsUntil) {
+	if !s.lends {
 		return false
 	}
 	s.begin = time.Now().Add(takeoverDelay)
@@ -72,26 +80,23 @@ func (s *succession) tryBegin(since time.Time) bool {
 	if s.begin.After(since) {
 		return false
 	}
-	s.lendsUntil = time.Time{}
+	s.lends = false
 	return true
 }
 
 // awaitPredecessors returns when no earlier worker of the callback runs a call or can begin one. It
 // returns false if the broker stops.
 func (w *worker) awaitPredecessors() bool {
-	if !w.hasPredecessor {
-		return true
-	}
-	giveUp := time.Now().Add(predecessorTimeout)
+	giveUp := time.Now().Add(resubscribeTimeout)
 	var working []string
-	for deadline.Sleep(w.ctx, max(w.untilBegin(), predecessorPoll)) {
+	for pause := time.Duration(0); deadline.Sleep(w.ctx, pause); pause = max(w.untilBegin(), predecessorPoll) {
 		asked := time.Now()
-		if asked.After(giveUp) {
-			w.log.Warn("events: the previous node is still calling a callback; later calls may overlap with that one", "uri", w.uri.String(), "nodes", working)
-			return true
-		}
 		working = w.nodesWithWork(working)
 		if len(working) == 0 && w.tryBegin(asked) {
+			return true
+		}
+		if w.predecessor.node == "" && asked.After(giveUp) {
+			w.log.Warn("events: a call of an earlier subscription is still running; later calls may overlap with it", "uri", w.uri.String(), "nodes", working)
 			return true
 		}
 	}
@@ -102,12 +107,20 @@ func (w *worker) awaitPredecessors() bool {
 // may have moved twice. Before is the previous result, which stands for a node that misses one question.
 func (w *worker) nodesWithWork(before []string) (nodes []string) {
 	for _, node := range append(w.siblings.peers.alive(time.Now()), w.self) {
-		hasWork, err := w.siblings.ask(w.ctx, node, question{askHasWork, w.assigned, w.uri.String()})
-		if hasWork || (err != nil && slices.Contains(before, node)) {
+		answer, err := w.siblings.ask(w.ctx, node, question{askHasWork, w.assigned, w.uri.String()})
+		if isYes(answer) || (err != nil && slices.Contains(before, node)) {
 			nodes = append(nodes, node)
 		}
 	}
 	return nodes
+}
+
+// latestOwner returns the worker's own assignment, unless a later one has asked about it.
+func (w *worker) latestOwner() assignment {
+	if successor := w.successor.Load(); successor != nil {
+		return *successor
+	}
+	return assignment{w.self, w.assigned}
 }
 
 // mayFinish reports whether the present owner of the callback gives this worker another lease.
@@ -116,57 +129,67 @@ func (w *worker) mayFinish(owner string) bool {
 	ctx, cancel := context.WithTimeout(w.ctx, ownerLease)
 	defer cancel()
 	for {
-		may, _ := w.siblings.ask(w.ctx, owner, question{askMayFinish, w.assigned, w.uri.String()}) // an error counts as no
-		if may || !deadline.Sleep(ctx, predecessorPoll) {
+		answer, _ := w.siblings.ask(w.ctx, owner, question{askMayFinish, w.assigned, w.uri.String()}) // an error counts as no
+		if may := isYes(answer); may || !deadline.Sleep(ctx, predecessorPoll) {
 			return may
 		}
 	}
 }
 
 // ask puts a question to a node, which may be this one.
-func (c *callbacks) ask(ctx context.Context, node string, q question) (bool, error) {
-	if node == c.self {
-		return c.answer(q), nil
-	}
+func (c *callbacks) ask(ctx context.Context, node string, q question) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
+	if node == c.self {
+		return c.answer(ctx, q), nil
+	}
 	body := varint.AppendBytes(binary.AppendUvarint([]byte{q.kind}, q.assigned), q.uri)
-	answer, err := c.cluster.Send(ctx, node, body)
-	return err == nil && isYes(answer), err
+	return c.cluster.Send(ctx, node, body)
 }
 
 func isYes(answer []byte) bool { return len(answer) == 1 && answer[0] == 1 }
 
 // receiveQuestion answers the question of another node.
-func (c *callbacks) receiveQuestion(from string, body []byte) ([]byte, error) {
+func (c *callbacks) receiveQuestion(ctx context.Context, from string, body []byte) ([]byte, error) {
 	r := varint.NewReader(body, protocol.ErrMalformed)
 	q := question{kind: r.Byte(), assigned: r.Uint(), uri: r.Text(maxURIBytes)}
 	if err := r.End(); err != nil {
 		return nil, err
 	}
+	if !c.isRunning() {
+		return nil, errNotRunning()
+	}
 	if q.kind == askHasWork {
 		c.noteMove(q.uri, q.assigned, from)
 	}
-	return varint.AppendBool(nil, c.answer(q)), nil
+	return c.answer(ctx, q), nil
 }
 
-func (c *callbacks) answer(q question) bool {
-	if q.kind == askMayFinish {
-		return c.lend(q.uri, q.assigned)
+func (c *callbacks) answer(ctx context.Context, q question) []byte {
+	switch q.kind {
+	case askMayFinish:
+		return varint.AppendBool(nil, c.lend(ctx, q.uri, q.assigned))
+	case askPosition:
+		return binary.AppendUvarint(nil, c.finalPosition(q.uri, q.assigned))
 	}
-	return c.hasEarlierWork(q.uri, q.assigned)
+	return varint.AppendBool(nil, c.hasEarlierWork(q.uri, q.assigned))
 }
 
-// noteMove sends the later events of a callback to its new owner. A node whose
-// disk hangs does not learn of the move from the log, and stock publishers stay with it.
+// noteMove sends the later events of a callback to its new owner, and tells the workers here where to get
+// their leases. A node whose disk hangs does not learn of the move from the log, and stock publishers stay with it.
 func (c *callbacks) noteMove(uri string, assigned uint64, node string) {
 	c.peers.mu.Lock()
 	defer c.peers.mu.Unlock()
 	c.router.mu.Lock()
 	defer c.router.mu.Unlock()
-	if cb := c.all[uri]; cb != nil && cb.sub.Assigned < assigned {
+	if cb := c.all[uri]; cb != nil && max(cb.sub.Assigned, cb.heardOf) < assigned {
 		cb.release()
-		cb.owner = c.peers.get(node)
+		cb.owner, cb.heardOf = c.peers.get(node), assigned
+	}
+	for _, w := range c.running[uri] {
+		if w.latestOwner().assigned < assigned {
+			w.successor.Store(&assignment{node, assigned})
+		}
 	}
 }
 
@@ -177,14 +200,15 @@ func (c *callbacks) hasEarlierWork(uri string, assigned uint64) bool {
 	return slices.ContainsFunc(c.running[uri], func(w *worker) bool { return w.assigned < assigned && w.hasWork() })
 }
 
-// lend reports whether a worker from after an assignment will wait at this node for another lease.
-func (c *callbacks) lend(uri string, assigned uint64) bool {
-	c.router.mu.Lock()
-	defer c.router.mu.Unlock()
-	workers := c.running[uri]
-	if len(workers) == 0 {
+// lend reports whether the callback has moved to this node after an assignment, and its worker will wait
+// for another lease. It makes the linearizable read for the node that asks, whose disk may hang.
+func (c *callbacks) lend(ctx context.Context, uri string, assigned uint64) bool {
+	view, err := c.cluster.View(ctx)
+	if err != nil {
 		return false
 	}
-	latest := workers[len(workers)-1]
-	return latest.assigned > assigned && latest.lend()
+	sub, _ := view.Subscriber(uri)
+	c.router.mu.Lock()
+	defer c.router.mu.Unlock()
+	return sub.Assigned > assigned && slices.ContainsFunc(c.running[uri], func(w *worker) bool { return w.assigned == sub.Assigned && w.lend() })
 }

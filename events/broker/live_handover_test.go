@@ -11,6 +11,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
 // slowListener works on each event for as many seconds as its message says. Like a stock listener, it
@@ -22,7 +23,10 @@ type slowListener struct {
 	stored   []int64
 }
 
-const slowListenerURI = "PYRO:" + ObjectID + "@slow:1"
+const (
+	slowListenerURI = "PYRO:" + ObjectID + "@slow:1"
+	stopTimeout     = 20 * time.Second // the time that package server gives a stopping broker
+)
 
 // subscribeSlowListener subscribes a listener to the topic "t" at a node, which then owns it.
 func subscribeSlowListener(c *FakeCluster, node string) *slowListener {
@@ -70,7 +74,7 @@ func (n *FakeNode) terminate() <-chan time.Duration {
 	took := make(chan time.Duration, 1)
 	go func() {
 		start := time.Now()
-		ctx, cancel := context.WithTimeout(context.Background(), predecessorTimeout)
+		ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
 		defer cancel()
 		n.Broker.HandOver(ctx)
 		n.Broker.Drain(ctx)
@@ -105,7 +109,7 @@ func TestStoppingNodeFinishesItsListener(t *testing.T) {
 				c.Node("a").publishAll(0)
 				time.Sleep(2 * time.Second)
 				c.Node("c").publishAll(1)
-				if took := <-stopped; took >= predecessorTimeout {
+				if took := <-stopped; took >= stopTimeout {
 					t.Errorf("the node has waited for %v, which is its limit", took)
 				}
 				time.Sleep(4 * time.Second)
@@ -130,42 +134,69 @@ func TestListenerMovesTwiceDuringACall(t *testing.T) {
 	})
 }
 
-func TestRelievedNodeFinishesItsListener(t *testing.T) {
+func TestNewOwnerWaitsForTheCallOfARemovedNode(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := NewFakeCluster(t, "a", "b", "c")
+		l := subscribeSlowListener(c, "b")
+		c.Node("a").publishAll(4)
+		if _, err := c.Apply(fsm.Command{Kind: fsm.KindRemoveNode, Node: fsm.Node{ID: "b"}}); err != nil {
+			t.Fatal(err)
+		}
+		c.Node("b").SetSilent(true)
+		time.Sleep(time.Second)
+		c.Node("a").publishAll(0)
+		time.Sleep(10 * time.Second)
+		l.want(t, 4, 0)
+	})
+}
+
+func TestLastNodeWaitsOnlyForTheRunningCall(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := NewFakeCluster(t, "a")
+		l := subscribeSlowListener(c, "a")
+		c.Node("a").publishAll(1, 6, 2, 3)
+		<-c.Node("a").terminate()
+		l.want(t, 1, 6)
+	})
+}
+
+func TestListenerSubscribesAnewDuringACall(t *testing.T) {
 	t.Parallel()
 	for _, at := range []string{"a", "b"} {
-		t.Run("asked at "+at, func(t *testing.T) {
+		t.Run("at "+at, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				c := NewFakeCluster(t, "a", "b", "c")
-				l := subscribeSlowListener(c, "b")
-				c.Node("a").publishAll(2, 1)
-				time.AfterFunc(time.Second, func() { c.Node("a").publishAll(0) })
-				c.Node(at).Broker.Relieve(t.Context(), "b")
-				c.Node("b").SetSilent(true)
-				c.Node("b").Stop()
-				time.Sleep(time.Minute)
-				l.want(t, 2, 1, 0)
+				c := NewFakeCluster(t, "a", "b")
+				l := subscribeSlowListener(c, "a")
+				c.Node("a").publishAll(3, 2)
+				c.Node(at).MustCall("unsubscribe", "t", slowListenerURI)
+				c.Node(at).MustCall("subscribe", "t", slowListenerURI)
+				c.Node("a").publishAll(0)
+				time.Sleep(10 * time.Second)
+				l.want(t, 3, 0)
 			})
 		})
 	}
 }
 
-func TestLongCallDoesNotPreventARemoval(t *testing.T) {
+func TestNewSubscriptionGetsPastACallThatHangs(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		c := NewFakeCluster(t, "a", "b", "c")
-		l := subscribeSlowListener(c, "b")
-		c.Node("a").publishAll(60)
-		attempt, cancel := context.WithTimeout(t.Context(), removalDelay-time.Second)
-		defer cancel()
-		c.Node("a").Broker.Relieve(attempt, "b")
-		retry, cancel := context.WithTimeout(t.Context(), 2*time.Second)
-		defer cancel()
-		if c.Node("c").Broker.Relieve(retry, "b"); retry.Err() != nil {
-			t.Error("the retry of a removal has waited anew")
-		}
-		time.Sleep(time.Minute)
-		l.want(t, 60)
+		c := NewFakeCluster(t, "a")
+		a, l := c.Node("a"), newListener(t, c.Net)
+		l.hold = make(chan struct{})
+		a.MustCall("subscribe", "t", l.proxy())
+		a.publishAll(1)
+		l.mu.Lock()
+		l.hold = nil
+		l.mu.Unlock()
+		a.MustCall("unsubscribe", "t", l.proxy())
+		a.MustCall("subscribe", "t", l.proxy())
+		a.publishAll(2)
+		time.Sleep(10 * time.Second)
+		l.await(t, int64(2))
 	})
 }
 
@@ -178,6 +209,7 @@ func TestNewOwnerDoesNotWaitForADeadNode(t *testing.T) {
 		c.Node("b").MustCall("subscribe", "t", l.proxy())
 		c.Node("a").publishAll(1)
 		c.Node("b").Broker.HandOver(t.Context())
+		c.awaitRefreshed() // An event that crosses the assignment is lost.
 		c.Node("a").publishAll(2)
 		time.Sleep(2 * time.Second)
 		close(l.hold)
@@ -219,6 +251,35 @@ func TestListenerLeavesANodeWhoseDiskHangs(t *testing.T) {
 		c.Node("a").publishAll(0)
 		l.want(t, 12, 1, 2, 0)
 	})
+}
+
+func TestNodeWhoseDiskHangsLosesNoEvents(t *testing.T) {
+	t.Parallel()
+	messages := []int64{30, 1, 2, 3, 4, 5, 6, 7, 8, 9, 0, 10}
+	for _, kind := range []string{"ordinary", "durable"} {
+		for _, outage := range []time.Duration{4500 * time.Millisecond, 8 * time.Second, time.Hour} {
+			t.Run(kind+" "+outage.String(), func(t *testing.T) {
+				t.Parallel()
+				synctest.Test(t, func(t *testing.T) {
+					c := NewFakeCluster(t, "a", "b", "c")
+					if kind == "durable" {
+						c.Node("a").MustCall("create_topic", "t")
+					}
+					l := subscribeSlowListener(c, "b")
+					c.Node("a").publishAll(0)
+					time.Sleep(time.Second)
+					c.Node("b").setHangs(true)
+					defer time.AfterFunc(outage, func() { c.Node("b").setHangs(false) }).Stop()
+					for _, message := range messages {
+						c.Node("a").publishAll(message)
+						time.Sleep(time.Second)
+					}
+					time.Sleep(2 * time.Minute)
+					l.want(t, append([]int64{0}, messages...)...)
+				})
+			})
+		}
+	}
 }
 
 func TestListenerStaysWithItsEvents(t *testing.T) {

@@ -10,8 +10,8 @@ import (
 
 const (
 	stallPoll = time.Second
-	// stalledAfter is how long a node must fail to catch up with the log before its callbacks move. The
-	// events that it has queued for them are lost, so a short delay of its disk must not be enough.
+	// stalledAfter is how long a node must fail to catch up with the log before its callbacks move. A move
+	// gives them a loss report, so a short delay of its disk must not be enough.
 	stalledAfter = 3 * time.Second
 )
 

@@ -43,8 +43,13 @@ type worker struct {
 	calling      atomic.Bool // an event has left the queue, and may not have been delivered
 	modified     uint64      // last known revision of the subscription; subscribing again changes it
 	failingSince time.Time   // since when all attempts have failed in a way that ends the subscription; zero if none has
-	retired      bool        // another node has taken over
-	isCutOff     atomic.Bool // it has tried in vain to renew its lease for viewTimeout
+	retired      bool        // another node has taken over, or this one stops
+	missed       loss        // what the next event reports
+	fedAfter     uint64      // the queue gets the events of durable topics after this revision
+
+	successor atomic.Pointer[assignment] // see latestOwner
+	cutOffAt  atomic.Uint64              // the latest assignment with which it has tried in vain to renew its lease for viewTimeout, or 0
+	stopsAt   atomic.Pointer[time.Time]  // when it begins no further call; nil unless its node stops
 
 	by    atomic.Pointer[[]string] // who subscribed the callback
 	topic atomic.Pointer[string]   // of the latest event, in lower case
@@ -55,28 +60,32 @@ func (w *worker) run() {
 	defer w.calling.Store(false)
 	defer w.queue.discard(dropGone)
 	defer w.proxy.Close()
+	if w.predecessor.node != "" {
+		w.nodesWithWork(nil) // The question tells a stalled node at once where to send later events.
+		deadline.Sleep(w.ctx, w.untilBegin())
+	}
+	// The trail has reached the assignment by now, and a long wait could push its entries out.
+	trail := w.siblings.trailOf(w.uri.String())
 	if !w.awaitPredecessors() {
 		return
 	}
+	inherited := w.catchUp(trail)
 	var one [1]*routed
-	var missed loss
 	for w.ctx.Err() == nil {
+		if w.retired {
+			w.queue.discard(dropMoved)
+			return
+		}
 		// Set calling before the event leaves the queue. Otherwise hasWork could see an empty queue
 		// and no call.
 		w.calling.Store(true)
 		t := w.queue.take(one[:0], 1, protocol.BatchBytes)
 		w.calling.Store(len(t.events) > 0)
-		missed.add(t.loss)
+		w.missed.add(t.loss)
 		switch {
 		case len(t.events) == 1:
-			if w.deliver(t.events[0], missed) {
-				missed = loss{}
-			} else {
-				missed.lost++
-			}
-			if w.retired {
-				w.queue.discard(dropMoved)
-				return
+			if e := t.events[0]; e.revision == 0 || e.revision > inherited {
+				w.pass(e)
 			}
 		case t.ended:
 			isDisconnected := t.reason != "" // by the policy of that name
@@ -90,6 +99,15 @@ func (w *worker) run() {
 		default:
 			w.queue.wait(w.ctx, heartbeat)
 		}
+	}
+}
+
+// pass delivers an event, or counts it as missed.
+func (w *worker) pass(e *routed) {
+	if w.deliver(e, w.missed) {
+		w.missed = loss{}
+	} else {
+		w.missed.lost++
 	}
 }
 
@@ -210,19 +228,25 @@ func (w *worker) record(err error) (again, delivered bool) {
 }
 
 // confirmOwnership renews the lease if necessary, and waits while there is no quorum. It returns
-// false if the callback has another worker that no longer waits for this one, or if the broker stops.
+// false if the callback has another worker that no longer waits for this one, or if the node stops.
 func (w *worker) confirmOwnership() bool {
-	if w.leased() {
+	if w.leased() && !w.isOutOfTime() {
 		return w.ctx.Err() == nil
 	}
-	defer w.isCutOff.Store(false)
-	for began := time.Now(); !w.leased(); {
-		start := time.Now()
+	defer w.cutOffAt.Store(0)
+	for began := time.Now(); !w.leased() && !w.isOutOfTime(); {
+		start, owner := time.Now(), w.latestOwner()
+		if owner.assigned != w.assigned && w.mayFinish(owner.node) {
+			w.lease(start)
+			continue
+		}
 		ctx, cancel := context.WithTimeout(w.ctx, viewTimeout)
 		view, err := w.cluster.View(ctx)
 		cancel()
 		if err != nil {
-			w.isCutOff.Store(time.Since(began) >= viewTimeout)
+			if time.Since(began) >= viewTimeout {
+				w.cutOffAt.Store(owner.assigned)
+			}
 			if !deadline.Sleep(w.ctx, callbackRetry) {
 				return false
 			}
@@ -238,13 +262,19 @@ func (w *worker) confirmOwnership() bool {
 		}
 		w.lease(start)
 	}
-	return w.ctx.Err() == nil
+	w.retired = w.isOutOfTime()
+	return !w.retired && w.ctx.Err() == nil
+}
+
+func (w *worker) isOutOfTime() bool {
+	stopsAt := w.stopsAt.Load()
+	return stopsAt != nil && !time.Now().Before(*stopsAt)
 }
 
 // hasWork reports whether a call is running, or whether the worker has events and can deliver them.
 func (w *worker) hasWork() bool {
 	hasEvents := w.queue.waiting() > 0 || w.calling.Load()
-	isStuck := w.isCutOff.Load() || w.queue.isUnreachable()
+	isStuck := w.cutOffAt.Load() == w.latestOwner().assigned || w.isOutOfTime() || w.queue.isUnreachable()
 	return (hasEvents && !isStuck) || w.inflight.Load() > 0
 }
 
