@@ -230,6 +230,7 @@ func (c *callbacks) takeOver(cb *callback, before uint64, first bool) {
 		if node, _ := c.cluster.LocalView().Node(cb.sub.Previous); node.Removed {
 			w.begin, w.lends = time.Now().Add(removalDelay), false
 		}
+		w.queue.setWide(true)
 		w.missed = loss{gap: "its node " + cb.sub.Previous + " was lost"}
 	}
 	cb.worker = w

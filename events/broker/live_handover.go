@@ -21,7 +21,10 @@ const (
 	// resubscribeTimeout is how long a new subscription waits for a call of an earlier one. The program
 	// may have subscribed anew because that call hangs.
 	resubscribeTimeout = 20 * time.Second
-	predecessorPoll    = 50 * time.Millisecond
+	// wideQueueTime is how long the new owner's queue is enlarged. That covers the wait for a stopping node,
+	// and gives the callback time to catch up.
+	wideQueueTime   = 2 * time.Minute
+	predecessorPoll = 50 * time.Millisecond
 )
 
 // question is a message between the workers of one callback. It is encoded as a byte, a uvarint and a

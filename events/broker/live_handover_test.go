@@ -11,6 +11,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
@@ -117,6 +118,24 @@ func TestStoppingNodeFinishesItsListener(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestNewOwnerKeepsMoreEventsThanTheQueueHolds(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := NewFakeCluster(t, "a", "b", "c")
+		l := subscribeSlowListener(c, "b")
+		c.Node("a").publishAll(5)
+		c.Node("b").terminate()
+		quick := make([]int64, 2*protocol.DefaultQueue)
+		c.Node("a").publishAll(quick...)
+		time.Sleep(10 * time.Second)
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if len(l.stored) != 1+len(quick) {
+			t.Errorf("the listener has got %d events, want %d", len(l.stored), 1+len(quick))
+		}
+	})
 }
 
 func TestListenerMovesTwiceDuringACall(t *testing.T) {

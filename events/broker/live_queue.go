@@ -47,6 +47,7 @@ type queue struct {
 	mu          sync.Mutex // guards what follows
 	policy      protocol.Policy
 	capacity    int
+	isWide      bool     // see setWide
 	runs        []queued // the queued runs are runs[head:]
 	head        int
 	count       int              // queued events
@@ -71,6 +72,21 @@ func (q *queue) configure(policy protocol.Policy, capacity int) {
 	q.policy, q.capacity = policy, max(capacity, 1)
 }
 
+// setWide lets the queue hold as many events as any queue may, or ends that. A queue that is smaller than
+// the default stays so, because its subscriber prefers recent events to complete ones.
+func (q *queue) setWide(isWide bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.isWide = isWide
+}
+
+func (q *queue) capacityLocked() int {
+	if q.isWide && q.capacity >= protocol.DefaultQueue {
+		return protocol.MaxQueue
+	}
+	return q.capacity
+}
+
 // put adds events, and applies the policy if they do not fit. If room is not nil, the publisher
 // must wait until it is closed.
 func (q *queue) put(e *routed) (room <-chan struct{}) {
@@ -89,13 +105,13 @@ func (q *queue) put(e *routed) (room <-chan struct{}) {
 		q.loseLocked(dropFull, e.count)
 		q.endLocked("queue full")
 	case protocol.DropOldest:
-		if excess := e.count - q.capacity; excess > 0 {
+		if excess := e.count - q.capacityLocked(); excess > 0 {
 			q.loseAllLocked(dropFull)
 			q.loseLocked(dropFull, excess)
 			e = e.from(excess)
 		}
 		for q.count > 0 && !q.fitsLocked(e) {
-			q.dropOldestLocked(q.count + e.count - q.capacity)
+			q.dropOldestLocked(q.count + e.count - q.capacityLocked())
 		}
 		q.appendLocked(e)
 	default:
@@ -142,9 +158,9 @@ func (q *queue) blocksInsteadLocked(e *routed) bool {
 // limitLocked returns the number of events that the queue accepts.
 func (q *queue) limitLocked() int {
 	if q.policy == protocol.Block {
-		return q.capacity + blockHeadroom
+		return q.capacityLocked() + blockHeadroom
 	}
-	return q.capacity
+	return q.capacityLocked()
 }
 
 func (q *queue) appendLocked(e *routed) {
@@ -342,7 +358,7 @@ func (q *queue) discard(reason dropReason) {
 }
 
 func (q *queue) fullLocked() bool {
-	return !q.ended && !q.unreachable && (q.count >= q.capacity || q.bytes >= maxQueueBytes)
+	return !q.ended && !q.unreachable && (q.count >= q.capacityLocked() || q.bytes >= maxQueueBytes)
 }
 
 // setUnreachable records whether the subscriber is unreachable, and releases waiting publishers if

@@ -61,6 +61,7 @@ func (w *worker) run() {
 	defer w.queue.discard(dropGone)
 	defer w.proxy.Close()
 	if w.predecessor.node != "" {
+		defer time.AfterFunc(wideQueueTime, func() { w.queue.setWide(false) }).Stop()
 		w.nodesWithWork(nil) // The question tells a stalled node at once where to send later events.
 		deadline.Sleep(w.ctx, w.untilBegin())
 	}
