@@ -21,7 +21,7 @@ type callback struct {
 	worker   *worker // nil unless this node is the owner
 	owner    *peer   // the owner, if it is another node
 	heardOf  uint64  // the latest assignment that another node has asked about; the log may not have it yet
-	trail
+	progress
 }
 
 // put implements [subscriber].
@@ -68,9 +68,11 @@ type callbacks struct {
 	draining atomic.Bool       // this node accepts no more callbacks
 
 	// The router's lock guards what follows.
-	all     map[string]*callback // keyed by URI
-	running map[string][]*worker // by URI and oldest first, with those that finish after a move
-	leaving map[*worker]bool     // the workers whose callbacks this node has tried to hand over
+	all map[string]*callback // keyed by URI
+	// running has the workers by URI and oldest first, with those that finish after a move. It lacks those of
+	// an ended subscription, because a program may subscribe anew to get past a call that hangs.
+	running map[string][]*worker
+	leaving map[*worker]bool // the workers whose callbacks this node has tried to hand over
 }
 
 func newCallbacks(r *router, p *peers, proxy core.ProxyOptions) *callbacks {
@@ -141,6 +143,7 @@ func (c *callbacks) refresh(first bool) {
 			cb.release()
 			c.assigned.RemoveValue(cb)
 			delete(c.all, uri)
+			delete(c.running, uri)
 			delete(c.router.callbacks, uri)
 		}
 	}
@@ -180,6 +183,9 @@ func (c *callbacks) update(sub fsm.Subscriber, first bool) {
 	}
 	if sub.Assigned != before {
 		cb.release()
+		if sub.Previous == "" { // it has subscribed anew
+			delete(c.running, sub.URI)
+		}
 	}
 	cb.owner = nil
 	switch {
@@ -218,7 +224,7 @@ func (c *callbacks) takeOver(cb *callback, before uint64, first bool) {
 		return c.auth.mayCallBack(c.ctx, uri, eventMethod, *w.topic.Load(), *w.by.Load()...)
 	})
 	w.calling.Store(true) // it may inherit events
-	w.fedAfter = max(cb.sub.Assigned, cb.lastRevision())
+	w.fedAfter = max(cb.sub.Assigned, cb.noted)
 	cb.positionOf, cb.position = cb.sub.Assigned, w.fedAfter
 	switch {
 	case first:

@@ -18,9 +18,6 @@ const (
 	// removalDelay replaces takeoverDelay if the old owner was removed from the cluster. It cannot be asked
 	// any more, but the callback may still be running its last call.
 	removalDelay = 5 * time.Second
-	// resubscribeTimeout is how long a new subscription waits for a call of an earlier one. The program
-	// may have subscribed anew because that call hangs.
-	resubscribeTimeout = 20 * time.Second
 	// wideQueueTime is how long the new owner's queue is enlarged. That covers the wait for a stopping node,
 	// and gives the callback time to catch up.
 	wideQueueTime   = 2 * time.Minute
@@ -90,32 +87,45 @@ func (s *succession) tryBegin(since time.Time) bool {
 // awaitPredecessors returns when no earlier worker of the callback runs a call or can begin one. It
 // returns false if the broker stops.
 func (w *worker) awaitPredecessors() bool {
-	giveUp := time.Now().Add(resubscribeTimeout)
-	var working []string
+	var before []string
 	for pause := time.Duration(0); deadline.Sleep(w.ctx, pause); pause = max(w.untilBegin(), predecessorPoll) {
 		asked := time.Now()
-		working = w.nodesWithWork(working)
-		if len(working) == 0 && w.tryBegin(asked) {
+		working, silent := w.nodesWithWork()
+		// A node's previous answer stands for one question that it misses.
+		mayWork := len(working) > 0 || slices.ContainsFunc(silent, func(node string) bool { return slices.Contains(before, node) })
+		if !mayWork && w.tryBegin(asked) {
 			return true
 		}
-		if w.predecessor.node == "" && asked.After(giveUp) {
-			w.log.Warn("events: a call of an earlier subscription is still running; later calls may overlap with it", "uri", w.uri.String(), "nodes", working)
-			return true
-		}
+		before = working
 	}
 	return false
 }
 
-// nodesWithWork returns the nodes at which a predecessor still has work. It asks all, since the callback
-// may have moved twice. Before is the previous result, which stands for a node that misses one question.
-func (w *worker) nodesWithWork(before []string) (nodes []string) {
+// nodesWithWork returns the nodes at which a predecessor still has work, and those that give no answer. It
+// asks all, since the callback may have moved twice.
+func (w *worker) nodesWithWork() (working, silent []string) {
 	for _, node := range append(w.siblings.peers.alive(time.Now()), w.self) {
 		answer, err := w.siblings.ask(w.ctx, node, question{askHasWork, w.assigned, w.uri.String()})
-		if isYes(answer) || (err != nil && slices.Contains(before, node)) {
-			nodes = append(nodes, node)
+		if err != nil {
+			silent = append(silent, node)
+		} else if isYes(answer) {
+			working = append(working, node)
 		}
 	}
-	return nodes
+	return working, silent
+}
+
+// inherit waits for the predecessors, and delivers the events of durable topics that they have not got.
+// It returns the revision up to which they have, and false if the broker stops.
+func (w *worker) inherit() (position uint64, ok bool) {
+	w.nodesWithWork() // The question tells a stalled node at once where to send later events.
+	deadline.Sleep(w.ctx, w.untilBegin())
+	// The trail has reached the assignment by now, and a long wait could push its entries out.
+	trail := w.siblings.trailOf(w.uri.String(), w.fedAfter)
+	if !w.awaitPredecessors() {
+		return 0, false
+	}
+	return w.catchUp(trail), true
 }
 
 // latestOwner returns the worker's own assignment, unless a later one has asked about it.

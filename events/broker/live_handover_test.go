@@ -138,6 +138,18 @@ func TestNewOwnerKeepsMoreEventsThanTheQueueHolds(t *testing.T) {
 	})
 }
 
+func TestMoveLetsNoPublisherPastABlockingQueue(t *testing.T) {
+	t.Parallel()
+	q := newQueue(protocol.Block, protocol.DefaultQueue, func(dropReason, int) {})
+	q.setWide(true)
+	for range protocol.DefaultQueue {
+		q.put(newRouted(protocol.Event{Topic: "t"}))
+	}
+	if !q.isFull() {
+		t.Error("publishers do not wait")
+	}
+}
+
 func TestListenerMovesTwiceDuringACall(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -181,32 +193,13 @@ func TestLastNodeWaitsOnlyForTheRunningCall(t *testing.T) {
 	})
 }
 
-func TestListenerSubscribesAnewDuringACall(t *testing.T) {
-	t.Parallel()
-	for _, at := range []string{"a", "b"} {
-		t.Run("at "+at, func(t *testing.T) {
-			t.Parallel()
-			synctest.Test(t, func(t *testing.T) {
-				c := NewFakeCluster(t, "a", "b")
-				l := subscribeSlowListener(c, "a")
-				c.Node("a").publishAll(3, 2)
-				c.Node(at).MustCall("unsubscribe", "t", slowListenerURI)
-				c.Node(at).MustCall("subscribe", "t", slowListenerURI)
-				c.Node("a").publishAll(0)
-				time.Sleep(10 * time.Second)
-				l.want(t, 3, 0)
-			})
-		})
-	}
-}
-
 func TestNewSubscriptionGetsPastACallThatHangs(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		c := NewFakeCluster(t, "a")
-		a, l := c.Node("a"), newListener(t, c.Net)
+		c := NewFakeCluster(t, "a", "b", "z")
+		a, b, l := c.Node("a"), c.Node("b"), newListener(t, c.Net)
 		l.hold = make(chan struct{})
-		a.MustCall("subscribe", "t", l.proxy())
+		c.Node("z").MustCall("subscribe", "t", l.proxy())
 		a.publishAll(1)
 		l.mu.Lock()
 		l.hold = nil
@@ -214,8 +207,13 @@ func TestNewSubscriptionGetsPastACallThatHangs(t *testing.T) {
 		a.MustCall("unsubscribe", "t", l.proxy())
 		a.MustCall("subscribe", "t", l.proxy())
 		a.publishAll(2)
-		time.Sleep(10 * time.Second)
 		l.await(t, int64(2))
+
+		// The call that hangs does not delay a later move.
+		a.terminate()
+		time.Sleep(time.Second)
+		b.publishAll(3)
+		l.await(t, int64(2), "lost -1", int64(3))
 	})
 }
 

@@ -73,7 +73,8 @@ func (q *queue) configure(policy protocol.Policy, capacity int) {
 }
 
 // setWide lets the queue hold as many events as any queue may, or ends that. A queue that is smaller than
-// the default stays so, because its subscriber prefers recent events to complete ones.
+// the default stays so, because its subscriber prefers recent events to complete ones. With the policy Block,
+// publishers wait as they always do.
 func (q *queue) setWide(isWide bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -358,7 +359,7 @@ func (q *queue) discard(reason dropReason) {
 }
 
 func (q *queue) fullLocked() bool {
-	return !q.ended && !q.unreachable && (q.count >= q.capacityLocked() || q.bytes >= maxQueueBytes)
+	return !q.ended && !q.unreachable && (q.count >= q.capacity || q.bytes >= maxQueueBytes)
 }
 
 // setUnreachable records whether the subscriber is unreachable, and releases waiting publishers if

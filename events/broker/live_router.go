@@ -43,6 +43,7 @@ type router struct {
 	sequence   uint64 // last sequence number assigned on behalf of a publisher
 	publishers protocol.PublisherSet
 	published  map[string]uint64 // events, by folded topic
+	trail      []*trailEntry     // the latest appends to durable topics that have callbacks, oldest first
 }
 
 func newRouter(h *host) *router {

@@ -5,17 +5,17 @@ import (
 	"slices"
 
 	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/topic"
 )
 
-// maxTrail is the number of log entries that a trail keeps at least.
-const maxTrail = 4096
+// maxTrail is the number of log entries that a node's trail keeps at least.
+const maxTrail = 1 << 15
 
-// trail is what a node remembers of a callback's events in durable topics. An owner whose disk hangs does
-// not get these events, so the next one reads them from its own log. The router's lock guards it.
-type trail struct {
-	entries    []*trailEntry // the latest ones, oldest first
-	position   uint64        // the revision up to which this node's latest worker answers for the events
-	positionOf uint64        // the assignment of that worker
+// progress is how far a callback has come in the durable topics. The router's lock guards it.
+type progress struct {
+	noted      uint64 // the revision of its latest entry in the trail
+	position   uint64 // the revision up to which this node's latest worker answers for the events
+	positionOf uint64 // the assignment of that worker
 }
 
 // trailEntry is the events of a range, from an offset on. It is immutable.
@@ -24,35 +24,41 @@ type trailEntry struct {
 	from uint64
 }
 
-func (t *trail) lastRevision() uint64 {
-	if len(t.entries) == 0 {
-		return 0
-	}
-	return t.entries[len(t.entries)-1].revision
-}
-
-// note adds an entry to the trails of its topic's callbacks, before its events are routed.
+// note adds an entry to the trail if its topic has callbacks, before its events are routed. An owner whose
+// disk hangs does not get these events, so the next one finds them by its own trail.
 func (r *router) note(entry *trailEntry) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	hasCallbacks := false
 	r.assigned.Match(entry.topic, func(s subscriber) {
 		if cb, ok := s.(*callback); ok {
-			if len(cb.entries) == 2*maxTrail {
-				cb.entries = slices.Clone(cb.entries[maxTrail:])
-			}
-			cb.entries = append(cb.entries, entry)
+			cb.noted, hasCallbacks = entry.revision, true
 		}
 	})
+	if !hasCallbacks {
+		return
+	}
+	if len(r.trail) == 2*maxTrail {
+		r.trail = slices.Clone(r.trail[maxTrail:])
+	}
+	r.trail = append(r.trail, entry)
 }
 
-// trailOf returns the entries of a callback's trail. Later ones do not change the result.
-func (c *callbacks) trailOf(uri string) []*trailEntry {
+// trailOf returns the entries of the trail, up to a revision, that concern a callback.
+func (c *callbacks) trailOf(uri string, upTo uint64) (entries []*trailEntry) {
 	c.router.mu.Lock()
-	defer c.router.mu.Unlock()
-	if cb := c.all[uri]; cb != nil {
-		return cb.entries
+	trail, cb := c.router.trail, c.all[uri]
+	var patterns []topic.Pattern
+	if cb != nil {
+		patterns = cb.patterns
 	}
-	return nil
+	c.router.mu.Unlock()
+	for _, entry := range trail {
+		if entry.revision <= upTo && slices.ContainsFunc(patterns, func(p topic.Pattern) bool { return p.Match(entry.topic) }) {
+			entries = append(entries, entry)
+		}
+	}
+	return entries
 }
 
 // finalPosition returns the position of the worker of an assignment, if that gets no more events. Otherwise it is 0.
@@ -68,15 +74,12 @@ func (c *callbacks) finalPosition(uri string, assigned uint64) uint64 {
 // catchUp delivers the events between the predecessor's position and those of the queue, and returns that
 // position. Without an answer it does nothing, since a loss is reported and a duplicate is not.
 func (w *worker) catchUp(entries []*trailEntry) (position uint64) {
-	if w.predecessor.node == "" {
-		return 0
-	}
 	answer, _ := w.siblings.ask(w.ctx, w.predecessor.node, question{askPosition, w.predecessor.assigned, w.uri.String()})
 	if position, _ = binary.Uvarint(answer); position == 0 {
 		return 0
 	}
 	for _, entry := range entries {
-		if position < entry.revision && entry.revision <= w.fedAfter {
+		if position < entry.revision {
 			w.passStored(entry)
 		}
 	}

@@ -60,17 +60,14 @@ func (w *worker) run() {
 	defer w.calling.Store(false)
 	defer w.queue.discard(dropGone)
 	defer w.proxy.Close()
+	var inherited uint64
 	if w.predecessor.node != "" {
 		defer time.AfterFunc(wideQueueTime, func() { w.queue.setWide(false) }).Stop()
-		w.nodesWithWork(nil) // The question tells a stalled node at once where to send later events.
-		deadline.Sleep(w.ctx, w.untilBegin())
+		var ok bool
+		if inherited, ok = w.inherit(); !ok {
+			return
+		}
 	}
-	// The trail has reached the assignment by now, and a long wait could push its entries out.
-	trail := w.siblings.trailOf(w.uri.String())
-	if !w.awaitPredecessors() {
-		return
-	}
-	inherited := w.catchUp(trail)
 	var one [1]*routed
 	for w.ctx.Err() == nil {
 		if w.retired {
