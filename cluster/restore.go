@@ -75,8 +75,7 @@ func (n *Node) checkFirstStart(ctx context.Context) error {
 	}
 	return fmt.Errorf("%w: this restored or recovered node would serve as a second cluster beside the node at %s.  "+
 		"Stop that node, start this one, and then let that one join with an empty data directory.  "+
-		"To keep that cluster instead, empty the data directory of this node.  For a trial, give an empty --join=.  "+
-		"If you did not expect another cluster",
+		"To keep that cluster instead, empty the data directory of this node (for a trial, give an empty --join=)",
 		ErrWrongCluster, strings.Join(foreign, " and the node at "))
 }
 

@@ -374,6 +374,7 @@ func (r *renewer) renew(ctx context.Context, due renewal) {
 	}
 	for _, id := range gone {
 		if l, ok := r.leases[id]; ok {
+			l.until = sent
 			r.endLocked(l)
 		}
 	}
