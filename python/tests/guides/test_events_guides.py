@@ -196,8 +196,8 @@ def test_urgent_jobs_pass_the_backlog_and_a_crash_loses_none(start, client):
     def submit(priority, name, seconds=0):
         client.publish(f"videos.{priority}", {"name": name, "seconds": seconds})
 
-    client.create_topic("videos.urgent")
-    client.create_topic("videos.bulk")
+    client.create_topic("videos.urgent", retention=7 * 86400)
+    client.create_topic("videos.bulk", retention=7 * 86400)
     for number in range(20):
         submit("bulk", f"bulk-{number}", 0.5)
     first = start("priority_worker.py")
@@ -235,7 +235,7 @@ def test_workers_share_one_rate_limit_that_survives_a_crash(start, client):
 
 
 def test_schedulers_publish_one_job_in_each_period(start, client):
-    client.create_topic("cleanups")
+    client.create_topic("cleanups", retention=7 * 86400)
     first = start("scheduler.py", "1")
     start("scheduler.py", "1")
     with client.subscribe("cleanups", durable="cleaners") as jobs:
