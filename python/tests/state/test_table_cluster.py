@@ -243,5 +243,5 @@ def test_server_that_has_refused_the_state_does_not_create_the_object_anew(tmp_p
             wait_until(lambda: "cannot load" in str(status(nodes, "cash")))
             nodes.run("replicate", "end", "cash", "--file", str(tmp_path / "state"))
             with cluster.lease(ttl=BOUND) as lease:
-                refusing._role(cluster, health=None).join(lease.id)
+                refusing._role(cluster, health=None, guard=None).join(lease.id)
             assert "cash" not in nodes.run("replicate", "list").split()
