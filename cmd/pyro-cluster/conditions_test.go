@@ -88,7 +88,7 @@ func TestStatusOfSeparateClusters(t *testing.T) {
 	must(t, "backup", "save", backup, "--ns", join(a.Host, a.Port))
 	must(t, "restore", backup, "--data-dir", dir)
 	beside := oneNode(dir, "--http-port", fmt.Sprint(p+1), "--expect", "2", "--join", join("localhost", p))
-	if r := cli(t, beside...); r.code != env.ExitRefused || !strings.Contains(r.lastLine(), fmt.Sprintf(":%d.  Stop that node", p)) {
+	if r := cli(t, beside...); r.code != env.ExitRefused || !strings.Contains(r.lastLine(), fmt.Sprintf(":%d.  For a trial", p)) {
 		t.Fatalf("first start: exit %d, %q, want a refusal that names the other node", r.code, r.lastLine())
 	}
 	alone, _ := startNode(t, dir)

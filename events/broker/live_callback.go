@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync/atomic"
@@ -17,11 +18,17 @@ import (
 // callback is this node's record of a callback subscriber. The router's lock guards it.
 type callback struct {
 	sub      fsm.Subscriber
-	patterns []topic.Pattern
-	worker   *worker // nil unless this node is the owner
-	owner    *peer   // the owner, if it is another node
-	heardOf  uint64  // the latest assignment that another node has asked about; the log may not have it yet
+	patterns []followedPattern // replaced, never changed
+	worker   *worker           // nil unless this node is the owner
+	owner    *peer             // the owner, if it is another node
+	heardOf  uint64            // the latest assignment that another node has asked about; the log may not have it yet
 	progress
+}
+
+// followedPattern is a pattern of a callback, with the revision of the subscription in which this node first saw it.
+type followedPattern struct {
+	topic.Pattern
+	since uint64
 }
 
 // put implements [subscriber].
@@ -168,14 +175,18 @@ func (c *callbacks) update(sub fsm.Subscriber, first bool) {
 	before := cb.sub.Assigned
 	cb.sub = sub
 	c.assigned.RemoveValue(cb)
-	cb.patterns = cb.patterns[:0:0]
+	since := make(map[string]uint64, len(cb.patterns))
+	for _, p := range cb.patterns {
+		since[p.String()] = p.since
+	}
+	cb.patterns = nil
 	for _, text := range sub.Patterns {
 		p, err := topic.FromString(text)
 		if err != nil { // written by a newer version, or by hand
 			c.log.Error("events: pattern in the state", "subscriber", sub.URI, "error", err)
 			continue
 		}
-		cb.patterns = append(cb.patterns, p)
+		cb.patterns = append(cb.patterns, followedPattern{p, cmp.Or(since[p.String()], sub.Modified)})
 		c.assigned.Add(p, cb)
 	}
 	if sub.Assigned < cb.heardOf { // noteMove is ahead of the log

@@ -18,6 +18,8 @@ const (
 	// removalDelay replaces takeoverDelay if the old owner was removed from the cluster. It cannot be asked
 	// any more, but the callback may still be running its last call.
 	removalDelay = 5 * time.Second
+	// predecessorTimeout is how long a worker waits for a call of a predecessor, from that one's last lease on.
+	predecessorTimeout = time.Minute
 	// wideQueueTime is how long the new owner's queue is enlarged. That covers the wait for a stopping node,
 	// and gives the callback time to catch up.
 	wideQueueTime   = 2 * time.Minute
@@ -84,8 +86,8 @@ func (s *succession) tryBegin(since time.Time) bool {
 	return true
 }
 
-// awaitPredecessors returns when no earlier worker of the callback runs a call or can begin one. It
-// returns false if the broker stops.
+// awaitPredecessors returns when no earlier worker of the callback can begin a call, and none runs one or
+// that has taken too long. It returns false if the broker stops.
 func (w *worker) awaitPredecessors() bool {
 	var before []string
 	for pause := time.Duration(0); deadline.Sleep(w.ctx, pause); pause = max(w.untilBegin(), predecessorPoll) {
@@ -94,6 +96,10 @@ func (w *worker) awaitPredecessors() bool {
 		// A node's previous answer stands for one question that it misses.
 		mayWork := len(working) > 0 || slices.ContainsFunc(silent, func(node string) bool { return slices.Contains(before, node) })
 		if !mayWork && w.tryBegin(asked) {
+			return true
+		}
+		if w.tryBegin(asked.Add(-predecessorTimeout)) {
+			w.log.Warn("events: a previous node is still calling a callback; later calls may overlap with that one", "uri", w.uri.String(), "nodes", working)
 			return true
 		}
 		before = working

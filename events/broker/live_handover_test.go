@@ -299,6 +299,26 @@ func TestNodeWhoseDiskHangsLosesNoEvents(t *testing.T) {
 	}
 }
 
+func TestMoveBringsNoEventsFromBeforeTheSubscription(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := NewFakeCluster(t, "a", "b", "c")
+		a, l := c.Node("a"), newListener(t, c.Net)
+		a.MustCall("create_topic", "orders")
+		subscribeSlowListener(c, "b") // keeps b running while l moves
+		c.Node("b").MustCall("subscribe", "news", l.proxy())
+		other := "PYRO:" + ObjectID + "@other:1"
+		a.MustCall("subscribe", "orders", other)
+		a.MustCall("publish", "orders", "before")
+		time.Sleep(time.Second)
+		c.Node("b").MustCall("subscribe", "orders", l.proxy())
+		a.publishAll(5)
+		c.Node("b").terminate()
+		a.MustCall("publish", "orders", "after")
+		l.await(t, "lost -1", "after")
+	})
+}
+
 func TestListenerStaysWithItsEvents(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {

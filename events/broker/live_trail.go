@@ -3,9 +3,9 @@ package broker
 import (
 	"encoding/binary"
 	"slices"
+	"sort"
 
 	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
-	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/topic"
 )
 
 // maxTrail is the number of log entries that a node's trail keeps at least.
@@ -44,21 +44,31 @@ func (r *router) note(entry *trailEntry) {
 	r.trail = append(r.trail, entry)
 }
 
-// trailOf returns the entries of the trail, up to a revision, that concern a callback.
-func (c *callbacks) trailOf(uri string, upTo uint64) (entries []*trailEntry) {
+// trailView is the part of the trail that may concern a callback. It is immutable.
+type trailView struct {
+	entries  []*trailEntry
+	patterns []followedPattern
+}
+
+// trailOf returns the trail of a callback up to a revision.
+func (c *callbacks) trailOf(uri string, upTo uint64) trailView {
 	c.router.mu.Lock()
-	trail, cb := c.router.trail, c.all[uri]
-	var patterns []topic.Pattern
-	if cb != nil {
-		patterns = cb.patterns
+	defer c.router.mu.Unlock()
+	cb := c.all[uri]
+	if cb == nil {
+		return trailView{}
 	}
-	c.router.mu.Unlock()
-	for _, entry := range trail {
-		if entry.revision <= upTo && slices.ContainsFunc(patterns, func(p topic.Pattern) bool { return p.Match(entry.topic) }) {
-			entries = append(entries, entry)
-		}
-	}
-	return entries
+	return trailView{c.router.trail[:countUpTo(c.router.trail, min(upTo, cb.noted))], cb.patterns}
+}
+
+// countUpTo returns the number of entries up to a revision.
+func countUpTo(entries []*trailEntry, revision uint64) int {
+	return sort.Search(len(entries), func(i int) bool { return entries[i].revision > revision })
+}
+
+// concerns reports whether the callback was subscribed to an entry's topic at the time.
+func (t trailView) concerns(entry *trailEntry) bool {
+	return slices.ContainsFunc(t.patterns, func(p followedPattern) bool { return entry.revision > p.since && p.Match(entry.topic) })
 }
 
 // finalPosition returns the position of the worker of an assignment, if that gets no more events. Otherwise it is 0.
@@ -73,13 +83,13 @@ func (c *callbacks) finalPosition(uri string, assigned uint64) uint64 {
 
 // catchUp delivers the events between the predecessor's position and those of the queue, and returns that
 // position. Without an answer it does nothing, since a loss is reported and a duplicate is not.
-func (w *worker) catchUp(entries []*trailEntry) (position uint64) {
+func (w *worker) catchUp(trail trailView) (position uint64) {
 	answer, _ := w.siblings.ask(w.ctx, w.predecessor.node, question{askPosition, w.predecessor.assigned, w.uri.String()})
 	if position, _ = binary.Uvarint(answer); position == 0 {
 		return 0
 	}
-	for _, entry := range entries {
-		if position < entry.revision {
+	for _, entry := range trail.entries[countUpTo(trail.entries, position):] {
+		if trail.concerns(entry) {
 			w.passStored(entry)
 		}
 	}

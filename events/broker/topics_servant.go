@@ -47,7 +47,7 @@ func (b *Broker) callTopics(ctx context.Context, _ []any) (any, error) {
 	}
 	for _, cb := range b.callbacks.all {
 		for _, p := range cb.patterns {
-			infos.of(p).Callbacks++
+			infos.of(p.Pattern).Callbacks++
 		}
 	}
 	for name, n := range b.router.published {
