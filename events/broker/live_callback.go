@@ -42,6 +42,7 @@ func (cb *callback) put(e *routed) wait {
 		cb.position = e.revision
 		return cb.worker.queue.putAndWait(e)
 	case cb.worker != nil:
+		cb.worker.hasTimelyEvents = true
 		return cb.worker.queue.putAndWait(e)
 	case cb.owner != nil:
 		return cb.owner.send(e, cb.sub.URI, cb.sub.Policy == string(protocol.Block))

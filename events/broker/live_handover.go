@@ -231,3 +231,27 @@ func (c *callbacks) lend(ctx context.Context, uri string, assigned uint64) bool 
 	defer c.router.mu.Unlock()
 	return sub.Assigned > assigned && slices.ContainsFunc(c.running[uri], func(w *worker) bool { return w.assigned == sub.Assigned && w.lend() })
 }
+
+// wouldSendBack reports whether a batch has events for a callback that, as far as this node knows, belongs
+// to the sender. The callback has then moved here, and the sender has learned that first.
+func (ps *peers) wouldSendBack(from string, in *peerBatch) bool {
+	ps.router.mu.Lock()
+	defer ps.router.mu.Unlock()
+	for _, item := range in.items {
+		for _, uri := range item.targets {
+			if cb, ok := ps.router.callbacks[uri].(*callback); ok && cb.owner != nil && cb.owner.node == from {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// catchUpWithSubscribers waits briefly until this node routes by the current subscribers.
+func (ps *peers) catchUpWithSubscribers() {
+	ctx, cancel := context.WithTimeout(ps.ctx, suspectAfter)
+	defer cancel()
+	if view, err := ps.cluster.View(ctx); err == nil {
+		ps.waitUntil(ctx, func() bool { return ps.subscribersVersion >= view.SubscribersVersion() })
+	}
+}

@@ -319,6 +319,26 @@ func TestMoveBringsNoEventsFromBeforeTheSubscription(t *testing.T) {
 	})
 }
 
+// The nodes apply a move at different times, and events are published in between.
+func TestEventsAroundAMoveArrive(t *testing.T) {
+	t.Parallel()
+	for _, at := range []string{"old", "new"} {
+		t.Run("published at the "+at+" owner", func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				c := NewFakeCluster(t, "old", "new")
+				l := subscribeSlowListener(c, "old")
+				c.Node("new").setHangs(true)
+				time.AfterFunc(50*time.Millisecond, func() { c.Node("new").setHangs(false) })
+				c.Node("old").Broker.HandOver(t.Context())
+				c.Node(at).MustCall("publish", "t", int64(1))
+				time.Sleep(5 * time.Second)
+				l.want(t, 1)
+			})
+		})
+	}
+}
+
 func TestListenerStaysWithItsEvents(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {

@@ -335,6 +335,9 @@ func (ps *peers) receive(from string, body []byte) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("events: batch of node %s: %w", from, err)
 	}
+	if ps.wouldSendBack(from, in) {
+		ps.catchUpWithSubscribers()
+	}
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	p := ps.get(from)

@@ -142,10 +142,14 @@ func (r *router) deliverLocked(e *routed, late bool, streams bool, targets []str
 		r.streams.Match(e.folded, give)
 	}
 	for _, uri := range targets {
-		if s := r.callbacks[uri]; s != nil {
-			give(s)
-		} else {
+		switch cb, _ := r.callbacks[uri].(*callback); {
+		case cb == nil:
 			r.drop(dropMoved, e.count)
+		case late && cb.worker != nil && !cb.worker.hasTimelyEvents:
+			// The event has gone by way of the previous owner, but nothing has overtaken it for this callback.
+			cb.worker.queue.put(e)
+		default:
+			give(cb)
 		}
 	}
 }

@@ -47,6 +47,8 @@ type worker struct {
 	missed       loss        // what the next event reports
 	fedAfter     uint64      // the queue gets the events of durable topics after this revision
 
+	hasTimelyEvents bool // its queue has got a live event that was not late; the router's lock guards this
+
 	successor atomic.Pointer[assignment] // see latestOwner
 	cutOffAt  atomic.Uint64              // the latest assignment with which it has tried in vain to renew its lease for viewTimeout, or 0
 	stopsAt   atomic.Pointer[time.Time]  // when it begins no further call; nil unless its node stops
