@@ -252,6 +252,7 @@ func (c *callbacks) takeOver(cb *callback, before uint64, first bool) {
 		w.missed = loss{gap: "its node " + cb.sub.Previous + " was lost"}
 	}
 	cb.worker = w
+	c.noteSuccessorLocked(uri.String(), assignment{c.self, w.assigned})
 	c.running[uri.String()] = append(c.running[uri.String()], w)
 	c.wg.Go(func() {
 		w.run()

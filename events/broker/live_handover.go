@@ -18,7 +18,7 @@ const (
 	// removalDelay replaces takeoverDelay if the old owner was removed from the cluster. It cannot be asked
 	// any more, but the callback may still be running its last call.
 	removalDelay = 5 * time.Second
-	// predecessorTimeout is how long a worker waits for a call of a predecessor, from that one's last lease on.
+	// predecessorTimeout is how long a worker waits for one call of a predecessor.
 	predecessorTimeout = time.Minute
 	// wideQueueTime is how long the new owner's queue is enlarged. That covers the wait for a stopping node,
 	// and gives the callback time to catch up.
@@ -40,6 +40,9 @@ const (
 	askMayFinish = 0xd0 // does your worker wait for me, so that I may have another lease?
 	askPosition  = 0xd2 // up to which revision has your worker got the events of durable topics?
 )
+
+// unsure is the answer to askMayFinish of a node that cannot read the current state.
+const unsure = 2
 
 // assignment is a node's ownership of a callback.
 type assignment struct {
@@ -98,10 +101,6 @@ func (w *worker) awaitPredecessors() bool {
 		if !mayWork && w.tryBegin(asked) {
 			return true
 		}
-		if w.tryBegin(asked.Add(-predecessorTimeout)) {
-			w.log.Warn("events: a previous node is still calling a callback; later calls may overlap with that one", "uri", w.uri.String(), "nodes", working)
-			return true
-		}
 		before = working
 	}
 	return false
@@ -142,15 +141,20 @@ func (w *worker) latestOwner() assignment {
 	return assignment{w.self, w.assigned}
 }
 
-// mayFinish reports whether the present owner of the callback gives this worker another lease.
-func (w *worker) mayFinish(owner string) bool {
+// mayFinish reports whether the present owner of the callback gives this worker another lease. If it does
+// not, isRefused tells a refusal from silence, as of an owner whose disk hangs too.
+func (w *worker) mayFinish(owner string) (may, isRefused bool) {
 	// A refusal is not final at first, because the owner may not have learned of the assignment yet.
 	ctx, cancel := context.WithTimeout(w.ctx, ownerLease)
 	defer cancel()
 	for {
-		answer, _ := w.siblings.ask(w.ctx, owner, question{askMayFinish, w.assigned, w.uri.String()}) // an error counts as no
-		if may := isYes(answer); may || !deadline.Sleep(ctx, predecessorPoll) {
-			return may
+		answer, _ := w.siblings.ask(ctx, owner, question{askMayFinish, w.assigned, w.uri.String()}) // an error counts as no
+		if isYes(answer) {
+			return true, false
+		}
+		isRefused = isRefused || (ctx.Err() == nil && !slices.Equal(answer, []byte{unsure}))
+		if !deadline.Sleep(ctx, predecessorPoll) {
+			return false, isRefused
 		}
 	}
 }
@@ -187,7 +191,11 @@ func (c *callbacks) receiveQuestion(ctx context.Context, from string, body []byt
 func (c *callbacks) answer(ctx context.Context, q question) []byte {
 	switch q.kind {
 	case askMayFinish:
-		return varint.AppendBool(nil, c.lend(ctx, q.uri, q.assigned))
+		lends, err := c.lend(ctx, q.uri, q.assigned)
+		if err != nil {
+			return []byte{unsure}
+		}
+		return varint.AppendBool(nil, lends)
 	case askPosition:
 		return binary.AppendUvarint(nil, c.finalPosition(q.uri, q.assigned))
 	}
@@ -205,31 +213,36 @@ func (c *callbacks) noteMove(uri string, assigned uint64, node string) {
 		cb.release()
 		cb.owner, cb.heardOf = c.peers.get(node), assigned
 	}
+	c.noteSuccessorLocked(uri, assignment{node, assigned})
+}
+
+// noteSuccessorLocked tells the earlier workers of a callback at this node where to get their leases.
+func (c *callbacks) noteSuccessorLocked(uri string, successor assignment) {
 	for _, w := range c.running[uri] {
-		if w.latestOwner().assigned < assigned {
-			w.successor.Store(&assignment{node, assigned})
+		if w.latestOwner().assigned < successor.assigned {
+			w.successor.Store(&successor)
 		}
 	}
 }
 
-// hasEarlierWork reports whether a worker from before an assignment still has work at this node.
+// hasEarlierWork reports whether a worker from before an assignment still has work at this node, which is worth waiting for.
 func (c *callbacks) hasEarlierWork(uri string, assigned uint64) bool {
 	c.router.mu.Lock()
 	defer c.router.mu.Unlock()
-	return slices.ContainsFunc(c.running[uri], func(w *worker) bool { return w.assigned < assigned && w.hasWork() })
+	return slices.ContainsFunc(c.running[uri], func(w *worker) bool { return w.assigned < assigned && w.hasWork() && !w.isHung() })
 }
 
 // lend reports whether the callback has moved to this node after an assignment, and its worker will wait
 // for another lease. It makes the linearizable read for the node that asks, whose disk may hang.
-func (c *callbacks) lend(ctx context.Context, uri string, assigned uint64) bool {
+func (c *callbacks) lend(ctx context.Context, uri string, assigned uint64) (bool, error) {
 	view, err := c.cluster.View(ctx)
 	if err != nil {
-		return false
+		return false, err
 	}
 	sub, _ := view.Subscriber(uri)
 	c.router.mu.Lock()
 	defer c.router.mu.Unlock()
-	return sub.Assigned > assigned && slices.ContainsFunc(c.running[uri], func(w *worker) bool { return w.assigned == sub.Assigned && w.lend() })
+	return sub.Assigned > assigned && slices.ContainsFunc(c.running[uri], func(w *worker) bool { return w.assigned == sub.Assigned && w.lend() }), nil
 }
 
 // wouldSendBack reports whether a batch has events for a callback that, as far as this node knows, belongs

@@ -339,6 +339,61 @@ func TestEventsAroundAMoveArrive(t *testing.T) {
 	}
 }
 
+// stallOwner makes the disk of the slow listener's node hang until the listener has moved.
+func (c *FakeCluster) stallOwner() {
+	owner := c.Node(c.slowListenersOwner())
+	owner.setHangs(true)
+	time.Sleep(8 * time.Second)
+	owner.setHangs(false)
+	time.Sleep(2 * time.Second)
+}
+
+func TestLongBacklogSurvivesTwoMoves(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		nodes      []string
+		secondMove func(c *FakeCluster)
+	}{
+		"to a third node": {[]string{"a", "b", "c", "d", "e"}, (*FakeCluster).stallOwner},
+		"and back":        {[]string{"a", "b", "e"}, func(c *FakeCluster) { c.Node(c.slowListenersOwner()).SetSilent(true) }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				c := NewFakeCluster(t, tt.nodes...)
+				a, l := c.Node("a"), subscribeSlowListener(c, "e")
+				a.MustCall("subscribe", "u", "PYRO:x@other:1") // so that the leader is not chosen
+				backlog := slices.Repeat([]int64{15}, 10)
+				a.publishAll(backlog...)
+				c.stallOwner()
+				tt.secondMove(c)
+				time.Sleep(5 * time.Second)
+				a.publishAll(1)
+				time.Sleep(10 * time.Minute)
+				l.want(t, append(backlog, 1)...)
+			})
+		})
+	}
+}
+
+func TestNewOwnerGetsPastACallThatHangs(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := NewFakeCluster(t, "a", "b", "c")
+		l := newListener(t, c.Net)
+		l.hold = make(chan struct{})
+		c.Node("b").MustCall("subscribe", "t", l.proxy())
+		c.Node("a").publishAll(1)
+		l.mu.Lock()
+		l.hold = nil
+		l.mu.Unlock()
+		c.Node("b").setHangs(true)
+		time.Sleep(predecessorTimeout)
+		c.Node("a").publishAll(2)
+		l.await(t, "lost -1", int64(2))
+	})
+}
+
 func TestListenerStaysWithItsEvents(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {

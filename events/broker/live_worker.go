@@ -49,9 +49,10 @@ type worker struct {
 
 	hasTimelyEvents bool // its queue has got a live event that was not late; the router's lock guards this
 
-	successor atomic.Pointer[assignment] // see latestOwner
-	cutOffAt  atomic.Uint64              // the latest assignment with which it has tried in vain to renew its lease for viewTimeout, or 0
-	stopsAt   atomic.Pointer[time.Time]  // when it begins no further call; nil unless its node stops
+	passingSince atomic.Pointer[time.Time]  // when it began to deliver its current event; nil between events
+	successor    atomic.Pointer[assignment] // see latestOwner
+	cutOffAt     atomic.Uint64              // the latest assignment with which it has tried in vain to renew its lease for viewTimeout, or 0
+	stopsAt      atomic.Pointer[time.Time]  // when it begins no further call; nil unless its node stops
 
 	by    atomic.Pointer[[]string] // who subscribed the callback
 	topic atomic.Pointer[string]   // of the latest event, in lower case
@@ -104,6 +105,8 @@ func (w *worker) run() {
 
 // pass delivers an event, or counts it as missed.
 func (w *worker) pass(e *routed) {
+	w.passingSince.Store(new(time.Now()))
+	defer w.passingSince.Store(nil)
 	if w.deliver(e, w.missed) {
 		w.missed = loss{}
 	} else {
@@ -236,10 +239,13 @@ func (w *worker) confirmOwnership() bool {
 	defer w.cutOffAt.Store(0)
 	for began := time.Now(); !w.leased() && !w.isOutOfTime(); {
 		start, owner := time.Now(), w.latestOwner()
-		if owner.assigned != w.assigned && w.mayFinish(owner.node) {
-			w.lease(start)
-			continue
+		if owner.assigned != w.assigned {
+			if may, _ := w.mayFinish(owner.node); may {
+				w.lease(start)
+				continue
+			}
 		}
+		start = time.Now() // a refusal takes as long as a lease lasts
 		ctx, cancel := context.WithTimeout(w.ctx, viewTimeout)
 		view, err := w.cluster.View(ctx)
 		cancel()
@@ -253,9 +259,16 @@ func (w *worker) confirmOwnership() bool {
 			continue
 		}
 		sub, ok := view.Subscriber(w.uri.String())
-		if !ok || (sub.Assigned != w.assigned && !w.mayFinish(sub.Owner)) {
+		may, isRefused := ok, !ok
+		if ok && sub.Assigned != w.assigned {
+			may, isRefused = w.mayFinish(sub.Owner)
+		}
+		if isRefused || w.ctx.Err() != nil {
 			w.retired = true
 			return false
+		}
+		if !may {
+			continue // the leader will give the callback to another node
 		}
 		if sub.Modified != w.modified { // it has subscribed again
 			w.modified, w.failingSince = sub.Modified, time.Time{}
@@ -264,6 +277,12 @@ func (w *worker) confirmOwnership() bool {
 	}
 	w.retired = w.isOutOfTime()
 	return !w.retired && w.ctx.Err() == nil
+}
+
+// isHung reports whether the current event has taken longer than a successor waits.
+func (w *worker) isHung() bool {
+	since := w.passingSince.Load()
+	return since != nil && time.Since(*since) >= predecessorTimeout
 }
 
 func (w *worker) isOutOfTime() bool {
