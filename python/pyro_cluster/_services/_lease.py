@@ -258,8 +258,9 @@ class BaseLease(Generic[E]):
             return False
         self._owned = False
         renewer = self._grant.renewer
-        renewer.remove(self._grant)
-        was_alive = self._grant.time_left() > 0  # also after the client was closed, which revokes nothing
+        # A program that closes its own client ends the renewals on purpose, and revokes nothing.
+        was_kept = renewer.remove(self._grant) or renewer.client.runtime.closed
+        was_alive = was_kept and self._grant.time_left() > 0
         if timeout is None:
             timeout = min(self.ttl, renewer.client.timeout)
         existed = None
