@@ -150,9 +150,7 @@ func (c *callbacks) handOver(ctx context.Context) {
 	}
 	c.assign(ctx, subs, "its node stops")
 	// A worker must get no more events once drain has found it idle.
-	if view, err := c.cluster.View(ctx); err == nil {
-		c.peers.waitUntil(ctx, func() bool { return c.peers.subscribersVersion >= view.SubscribersVersion() })
-	}
+	c.peers.catchUpWithSubscribers(ctx)
 	unmoved := c.workers()
 	for _, w := range c.runningWorkers() {
 		if !slices.Contains(unmoved, w) {

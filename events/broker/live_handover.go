@@ -225,7 +225,7 @@ func (c *callbacks) noteSuccessorLocked(uri string, successor assignment) {
 	}
 }
 
-// hasEarlierWork reports whether a worker from before an assignment still has work at this node, which is worth waiting for.
+// hasEarlierWork reports whether a worker from before an assignment still has work at this node, and does not hang.
 func (c *callbacks) hasEarlierWork(uri string, assigned uint64) bool {
 	c.router.mu.Lock()
 	defer c.router.mu.Unlock()
@@ -260,10 +260,8 @@ func (ps *peers) wouldSendBack(from string, in *peerBatch) bool {
 	return false
 }
 
-// catchUpWithSubscribers waits briefly until this node routes by the current subscribers.
-func (ps *peers) catchUpWithSubscribers() {
-	ctx, cancel := context.WithTimeout(ps.ctx, suspectAfter)
-	defer cancel()
+// catchUpWithSubscribers waits until this node routes by the current subscribers, or ctx ends.
+func (ps *peers) catchUpWithSubscribers(ctx context.Context) {
 	if view, err := ps.cluster.View(ctx); err == nil {
 		ps.waitUntil(ctx, func() bool { return ps.subscribersVersion >= view.SubscribersVersion() })
 	}

@@ -336,7 +336,9 @@ func (ps *peers) receive(from string, body []byte) ([]byte, error) {
 		return nil, fmt.Errorf("events: batch of node %s: %w", from, err)
 	}
 	if ps.wouldSendBack(from, in) {
-		ps.catchUpWithSubscribers()
+		ctx, cancel := context.WithTimeout(ps.ctx, suspectAfter)
+		ps.catchUpWithSubscribers(ctx)
+		cancel()
 	}
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
