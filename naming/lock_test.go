@@ -109,6 +109,31 @@ func TestLock(t *testing.T) {
 	}
 }
 
+// Closing the client revokes nothing, and does not undo a loss.
+func TestUnlockAfterClose(t *testing.T) {
+	t.Parallel()
+	for _, isRevoked := range []bool{false, true} {
+		store := newFakeStore()
+		c := newClient(t, ClientOptions{}, startNode(t, store).address)
+		ttl := time.Hour
+		if isRevoked {
+			ttl = 3 * time.Second // so that a renewal notices it
+		}
+		l, err := c.Lock(t.Context(), "l", LockOptions{TTL: ttl})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if isRevoked {
+			store.Do(t, fsm.Command{Kind: fsm.KindEndLeases, Names: []string{l.lease.id}})
+			<-l.Lost()
+		}
+		c.Close()
+		if err := l.Unlock(t.Context()); errors.Is(err, ErrLeaseEnded) != isRevoked {
+			t.Errorf("revoked: %v: got %v", isRevoked, err)
+		}
+	}
+}
+
 // The first Unlock reports that the lock was lost, except in an election.
 func TestUnlockAfterLoss(t *testing.T) {
 	t.Parallel()

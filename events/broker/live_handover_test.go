@@ -376,6 +376,23 @@ func TestLongBacklogSurvivesTwoMoves(t *testing.T) {
 	}
 }
 
+// A node whose disk has hung for a while fails its reads at once, and must not pass that off as a refusal.
+func TestOwnerThatCannotReadRefusesNoLease(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := NewFakeCluster(t, "a")
+		subscribeSlowListener(c, "a")
+		w := c.Node("a").Broker.callbacks.workers()[0]
+		if may, isRefused := w.mayFinish("a"); may || !isRefused {
+			t.Errorf("an owner that can read: got %v, %v, want a refusal", may, isRefused)
+		}
+		c.Node("a").SetSilent(true)
+		if may, isRefused := w.mayFinish("a"); may || isRefused {
+			t.Errorf("an owner that cannot read: got %v, %v, want neither a lease nor a refusal", may, isRefused)
+		}
+	})
+}
+
 func TestNewOwnerGetsPastACallThatHangs(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
