@@ -21,7 +21,7 @@ const (
 	CodeOtherCluster = -1 // the reader expects another cluster id
 	CodeOutOfRange   = -2 // the offset is beyond the end of the topic
 	CodeOverloaded   = -3 // admission control has refused the call
-	CodeOtherLimits  = -9 // the topic exists with other limits
+	CodeOtherLimits  = -4 // the topic exists with other limits
 )
 
 // Refusal returns the exception for a command that the state machine rejected, or nil if it

@@ -66,7 +66,7 @@ limits than the topic has, unless you add --replace.`,
 				if err != nil {
 					return err
 				}
-				return e.Print(cmd.OutOrStdout(), map[string]string{"created": args[0]}, func(w io.Writer) { escape.Fprintf(w, outcome, env.Printable(args[0])) })
+				return e.Print(cmd.OutOrStdout(), map[string]string{"created": args[0]}, func(w io.Writer) { fmt.Fprintln(w, outcome) })
 			})
 		},
 	}
@@ -78,24 +78,24 @@ limits than the topic has, unless you add --replace.`,
 	return cmd
 }
 
-// create creates a topic, and returns the format of the line that says what has happened.  hasLimits
+// create creates a topic, and returns the line that says what has happened.  hasLimits
 // means that the command names limits, if only as zeros.
 func create(ctx context.Context, c *events.Client, topic string, o events.TopicOptions, hasLimits, replaces bool) (outcome string, err error) {
 	before, err := c.TopicStatus(ctx, topic)
 	switch {
 	case errors.Is(err, events.ErrUnknownTopic), errors.Is(err, python.PermissionError): // creating needs no right to read
-		outcome = "created %s\n"
+		outcome = "created " + env.Printable(topic)
 	case err != nil:
 		return "", err
 	case replaces:
-		outcome = "replaced the limits of %s\n"
+		outcome = "replaced the limits of " + env.Printable(topic)
 	default:
-		outcome = "%s exists already\n"
+		outcome = env.Printable(topic) + " exists already"
 	}
 	if replaces {
 		return outcome, c.ReplaceTopicOptions(ctx, topic, o)
 	}
-	// The nodes cannot tell a request for no limits from one that leaves them open.
+	// The nodes take limits of zero for limits that were left out, and would accept them.
 	before.Settings = ""
 	if hasLimits && o == (events.TopicOptions{}) && before.TopicOptions != o {
 		return "", env.Fail(env.ExitFailed, fmt.Errorf("topic %q has the limits --keep %s --max-bytes %d --max-events %d, and you have asked for none",
@@ -328,7 +328,7 @@ func offsetOf(ctx context.Context, c *events.Client, topic, flag, text string) (
 	place, err := parsePlace(text)
 	switch {
 	case err != nil:
-		return 0, env.UsageError(fmt.Errorf("%s: %w", flag, err), "give first, last, an offset, a time such as 2026-01-31T12:00:00Z, or an age such as 2h; sub also takes new")
+		return 0, env.UsageError(fmt.Errorf("%s: %w", flag, err), `give first, last, an offset, a time such as 2026-01-31T12:00:00Z, or an age such as 2h; "events sub" also accepts new`)
 	case place.last:
 		s, err := c.TopicStatus(ctx, topic)
 		return max(s.Last, 1), err
