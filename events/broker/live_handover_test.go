@@ -376,6 +376,28 @@ func TestLongBacklogSurvivesTwoMoves(t *testing.T) {
 	}
 }
 
+func TestWaitForAQuorumIsNoHungCall(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := NewFakeCluster(t, "a", "b", "c")
+		l := subscribeSlowListener(c, "b")
+		c.Node("a").publishAll(3, 8, 2)
+		for _, hangs := range []bool{true, false} {
+			for _, id := range []string{"a", "b", "c"} {
+				c.Node(id).setHangs(hangs)
+			}
+			if hangs {
+				time.Sleep(predecessorTimeout + 10*time.Second)
+			}
+		}
+		time.Sleep(time.Second)
+		c.Node("b").terminate()
+		c.Node("a").publishAll(1)
+		time.Sleep(time.Minute)
+		l.want(t, 3, 8, 2, 1)
+	})
+}
+
 // A node whose disk has hung for a while fails its reads at once, and must not pass that off as a refusal.
 func TestOwnerThatCannotReadRefusesNoLease(t *testing.T) {
 	t.Parallel()

@@ -49,7 +49,7 @@ type worker struct {
 
 	hasTimelyEvents bool // its queue has got a live event that was not late; the router's lock guards this
 
-	passingSince atomic.Pointer[time.Time]  // when it began to deliver its current event; nil between events
+	passingSince atomic.Pointer[time.Time]  // when its current event or the latest attempt at that began; nil between events
 	successor    atomic.Pointer[assignment] // see latestOwner
 	cutOffAt     atomic.Uint64              // the latest assignment with which it has tried in vain to renew its lease for viewTimeout, or 0
 	stopsAt      atomic.Pointer[time.Time]  // when it begins no further call; nil unless its node stops
@@ -111,6 +111,9 @@ func (w *worker) pass(e *routed) {
 		w.missed = loss{}
 	} else {
 		w.missed.lost++
+	}
+	if w.isHung() && w.successor.Load() != nil {
+		w.retired = true // the successor has stopped waiting
 	}
 }
 
@@ -180,6 +183,7 @@ func (w *worker) reconnect() error {
 
 // attempt calls the callback once.
 func (w *worker) attempt(event map[string]any) error {
+	w.passingSince.Store(new(time.Now())) // the wait for a lease is not part of the call
 	// The call has no deadline: Python would keep running it, concurrently with the next one.
 	hangs := time.AfterFunc(callbackGracePeriod, func() { w.queue.setUnreachable(true) })
 	err := w.call(w.ctx, w.proxy, eventMethod, event)
