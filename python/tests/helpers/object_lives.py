@@ -158,7 +158,10 @@ def installed(name: str, source: str) -> types.ModuleType:
 def other_checksums(offset: int = 1) -> Iterator[None]:
     """Give the code of the classes that are first used meanwhile other checksums, as another Python may."""
     checksum = _classes._checksum
-    with mock.patch.object(_classes, "_checksum", lambda cls, hooks: checksum(cls, hooks) + offset * bool(hooks)):
+    with (
+        mock.patch.object(_classes, "_checksum", lambda cls, hooks: checksum(cls, hooks) + offset * bool(hooks)),
+        mock.patch.object(_classes, "_PYTHON", _classes._PYTHON + "+" * offset),
+    ):
         yield
 
 

@@ -154,20 +154,16 @@ class Shop:
 """
 
 
-def test_unstable_object_of_a_release_outlasts_an_upgrade_of_the_package(mapping, monkeypatch):
-    def upgrade(source, writer):
-        with monkeypatch.context() as release:
-            if writer == "0.7":
-                release.setattr(_dropped.DroppedAttributes, "of", lambda self, cls: None)
-            state = Deployment(source, mapping).write("shop.loads = [0]")
-        with other_checksums():
-            return Deployment(source, mapping, state)
-
-    assert "Shop changes each time" in upgrade(RENEWS.format("pc.connect"), "0.7").notes
-    # In these cases the other checksum is taken for a new migration.
-    for named, writer in ("True", "0.7"), ("pc.connect", "this release"):
-        with pytest.raises(ValueError, match="Shop changes each time"):
-            upgrade(RENEWS.format(named), writer)
+@pytest.mark.parametrize("writer", ["0.7", "this release"])
+@pytest.mark.parametrize("named", ["True", "pc.connect"])
+def test_object_that_is_not_yet_recorded_as_unstable_outlasts_an_upgrade(mapping, monkeypatch, named, writer):
+    source = RENEWS.format(named)
+    with monkeypatch.context() as release:
+        if writer == "0.7":
+            release.setattr(_dropped.DroppedAttributes, "of", lambda self, cls: None)
+        state = Deployment(source, mapping).write("shop.loads = [0]")
+    with other_checksums():
+        assert "Shop changes each time" in Deployment(source, mapping, state).notes
 
 
 def test_each_version_may_add_a_cache_that_it_drops():

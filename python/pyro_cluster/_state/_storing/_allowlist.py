@@ -140,7 +140,7 @@ class AllowList:
         if spec is None:
             raise ModuleNotFoundError(f"No module named {package!r}")
         places = [spec.origin] if spec.origin and spec.has_location else list(spec.submodule_search_locations or ())
-        return bool(places) and not any(map(_is_installed, places))
+        return bool(places) and not any(map(is_installed, places))
 
 
 def is_standard(name: tuple[str, str]) -> bool:
@@ -153,7 +153,7 @@ def is_record_class(found: object) -> TypeGuard[type]:
     return isinstance(found, type) and (found.__module__, found.__qualname__) not in _STANDARD_NAMES
 
 
-def _is_installed(path: str) -> bool:
+def is_installed(path: str) -> bool:
     libraries = [
         sysconfig.get_path("stdlib"),
         sysconfig.get_path("platstdlib"),

@@ -19,6 +19,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
+from .._storing._allowlist import is_installed
 from .._storing._graph import attributes, dict_of, slot_values, slots
 from .._storing._pickling import dumps
 
@@ -28,6 +29,8 @@ Default = Callable[[Any], object]
 _LIBRARIES = sys.stdlib_module_names | {"attr", "msgspec", "pydantic"}
 _MIGRATING_HOOKS = ("__setstate__", "__reduce__", "__reduce_ex__")
 _MAX_HELPERS = 50
+_PYTHON = f"{sys.version_info.major}.{sys.version_info.minor}" + (" -O" if sys.flags.optimize else "")
+_OPERATORS = ("BINARY_", "INPLACE_", "UNARY_", "COMPARE_OP", "CONTAINS_OP", "IS_OP", "LOAD_SMALL_INT")
 _IMMUTABLE_TYPE = 1 << 8  # Py_TPFLAGS_IMMUTABLETYPE, which only classes that are written in C have
 _HEAP_TYPE = 1 << 9  # Py_TPFLAGS_HEAPTYPE, which every class made by a class statement has
 
@@ -45,9 +48,11 @@ class Definition(NamedTuple):
     form: str | None = None
     """The options that decide where a record keeps its values."""
     code: int | None = None
-    """A checksum of the application's code that runs when a record is loaded.
+    """A checksum of the code that runs when a record is loaded, or 0 if the application has none.
 
-    An upgrade of Python, of a library or of this package may change it too.
+    An upgrade of Python, of a library or of this package may change it too, so ask ``has_other_code_than``.
+
+    Stored data: releases up to 0.10 compare it with their own, so it is computed as they do.
     """
     arguments: list[str] | None = None
     """The parameters of the constructor, if a pickle calls it with the application's own arguments."""
@@ -62,6 +67,13 @@ class Definition(NamedTuple):
 
     Stored data: it is None in the states of releases up to 0.7.
     """
+    python: str | None = None
+    """The minor version of Python that has compiled the loading code, if there is such code.
+
+    Stored data: releases up to 0.10 record neither this nor what follows.
+    """
+    own_code: int | None = None
+    """A checksum of the application's part of the loading code. It is comparable under the same ``python``."""
 
     @classmethod
     def from_json(cls, layout: list[str] | None, rest: Mapping[str, Any] | None) -> Definition:
@@ -82,6 +94,29 @@ class Definition(NamedTuple):
     def has_own_setstate(self) -> bool:
         """Whether a ``__setstate__`` of the application has loaded the records. That of a library has no checksum."""
         return "setstate" in self.options and bool(self.code)
+
+    def has_other_code_than(self, other: Definition) -> bool:
+        """Report whether the application has certainly changed the code that loads the records.
+
+        Code that has appeared or vanished counts under any Python. An edit counts only under the same minor version,
+        which both definitions must record.
+        """
+        if self.code is None or other.code is None:
+            return False
+        if self.python is not None and self.python == other.python:
+            return self.own_code != other.own_code
+        return bool(self.code) != bool(other.code)
+
+    def has_same_code_as(self, other: Definition) -> bool:
+        """Report whether the loading code is certainly unchanged. Across Pythons, neither method may be sure."""
+        if self.python is not None and self.python == other.python:
+            return self.own_code == other.own_code
+        return self.code == other.code
+
+    def declares_same_as(self, other: Definition) -> bool:
+        """Compare two definitions without their loading code, and without what servers have seen that do."""
+        names = "layout", "kind", "form", "arguments", "computed", "assigned"
+        return all(getattr(self, name) == getattr(other, name) for name in names)
 
     def rest_as_json(self) -> dict[str, Any]:
         """Return all but the layout, which states and schemas have in a place of its own."""
@@ -113,9 +148,6 @@ class RecordClass:
         load_code = _load_code(cls, self.is_constructed)
         self.runs_code = bool(load_code)
         """Whether loading a record runs code of the application."""
-        modules = (function.__module__ or "" for function in _with_helpers(cls, load_code))
-        self.checksum_covers_package = any(module.startswith("pyro_cluster.") for module in modules)
-        """Whether that code names a function of this package, so that each release may give it another checksum."""
         self.may_drop_attributes = self.has_dict and not self.chooses_state and _pickles_only_fields(cls, self.kind)
         self.computed = _computed(cls)
         self.assigned = sorted(_assigned_by_constructor(cls) - set(self.layout)) if self.has_dict else []
@@ -132,7 +164,14 @@ class RecordClass:
             self.computed,
             self.assigned,
             False,
+            python=_PYTHON if load_code else None,
+            own_code=_own_checksum(cls, load_code) if load_code else None,
         )
+
+    def is_unchanged_since(self, written: Definition) -> bool:
+        """Report whether the records of a stored definition load as they are, without any check."""
+        today = self.definition
+        return today.declares_same_as(written) and today.has_same_code_as(written) and not written.unstable
 
     def new_defaults(self, old: list[str]) -> dict[str, Callable[[], object]]:
         """Return a factory for the default of each new field. It raises if the default depends on the record."""
@@ -431,11 +470,41 @@ def _checksum(cls: type, hooks: list[types.FunctionType]) -> int:
     return zlib.crc32(" ".join(words).encode(errors="replace"))
 
 
-def _with_helpers(cls: type, hooks: list[types.FunctionType]) -> list[types.FunctionType]:
+def _own_checksum(cls: type, hooks: list[types.FunctionType]) -> int:
+    """Like ``_checksum``, without other installed packages and docstrings, but with operators and nested code."""
+
+    def is_own(function: types.FunctionType) -> bool:
+        package = (function.__module__ or "").partition(".")[0]
+        is_of_class = function in hooks or package == cls.__module__.partition(".")[0]
+        return package != "pyro_cluster" and (is_of_class or not is_installed(function.__code__.co_filename))
+
+    functions = _with_helpers(cls, list(filter(is_own, hooks)), is_own)
+    words = [_words(_written_code(function), function.__doc__) for function in functions]
+    return zlib.crc32(" ".join(words).encode(errors="replace"))
+
+
+def _words(constant: object, docstring: str | None = None) -> str:
+    """Describe code, or a constant in it. The order of instructions is left out, as a patch release may change it."""
+    match constant:
+        case types.CodeType():
+            steps = dis.get_instructions(constant)
+            operators = {f"{step.opname}{step.arg}" for step in steps if step.opname.startswith(_OPERATORS)}
+            constants = [_words(each) for each in constant.co_consts if each not in (None, docstring)]
+            return " ".join([*constant.co_names, *constants, *sorted(operators)])
+        case tuple():
+            return " ".join(map(_words, constant))
+        case frozenset():
+            return " ".join(sorted(map(_words, constant)))
+    return repr(constant)
+
+
+def _with_helpers(
+    cls: type, hooks: list[types.FunctionType], counts: Callable[[types.FunctionType], bool] = bool
+) -> list[types.FunctionType]:
     functions = list(hooks)
     for function in functions:  # the list grows meanwhile
         if len(functions) < _MAX_HELPERS:
-            functions += (callee for callee in _callees(cls, function) if callee not in functions)
+            functions += (callee for callee in _callees(cls, function) if callee not in functions and counts(callee))
     return functions
 
 

@@ -86,7 +86,7 @@ class RandomDefaults:
 def _only_gains_attributes(change: Change) -> bool:
     """Report whether a class differs at most by new attributes, which its earlier version keeps in a dict."""
     now, written = change.now, change.written
-    if written.layout is None or change.has_other_code or written.options != now.definition.options:
+    if written.layout is None or change.may_have_other_code or written.options != now.definition.options:
         return False
     had = [*written.layout, *(written.assigned or ()), *written.private_attributes]
     has = [*now.layout, *now.assigned, *now.definition.private_attributes]

@@ -34,23 +34,18 @@ class Change(NamedTuple):
     written: Definition
 
     @property
-    def has_other_code(self) -> bool:
-        """Whether the code that loads the records has changed. Without a stored checksum, the fields decide."""
+    def may_have_other_code(self) -> bool:
+        """Whether the code that loads the records may have changed. Without a stored checksum, the fields decide."""
         if self.written.code is None:
             return self.written.layout not in (None, self.now.layout)
-        return (self.written.kind, self.written.code) != (self.now.kind, self.now.definition.code)
+        return self.written.kind != self.now.kind or not self.now.definition.has_same_code_as(self.written)
 
     @property
     def has_new_migration(self) -> bool:
-        """Like ``has_other_code``, unless an upgrade of this package from a release up to 0.7 may be the cause.
-
-        Stored data: those releases have not recorded what a class drops or renews, and their states must outlast that
-        upgrade. Later ones have a list in ``dropped``, and so differ in more than the checksum.
-        """
-        today = self.now.definition
-        differs_only_in_checksum = self.written._replace(code=today.code, unstable=False) == today
-        may_be_our_upgrade = differs_only_in_checksum and self.now.checksum_covers_package
-        return self.has_other_code and not may_be_our_upgrade
+        """Like ``may_have_other_code``, unless the same program under another Python or release may be the cause."""
+        today, written = self.now.definition, self.written
+        has_other_fields = written.layout not in (None, today.layout) or written.kind not in (None, today.kind)
+        return today.has_other_code_than(written) or (has_other_fields and self.may_have_other_code)
 
     @property
     def lost_fields(self) -> list[str]:
@@ -69,7 +64,7 @@ class Change(NamedTuple):
     @property
     def has_old_migration(self) -> bool:
         """Whether ``__setstate__`` is unchanged, so that it cannot have moved or deleted a field on purpose."""
-        return self.now.migrates and self.written.code == self.now.definition.code
+        return self.now.migrates and self.now.definition.has_same_code_as(self.written)
 
 
 class Upgrade:
@@ -90,7 +85,7 @@ class Upgrade:
         for name, (cls, stored) in written.items():
             now = examine(cls)
             definition = now.respell(stored)
-            if definition._replace(dropped=None) != now.definition:
+            if not now.is_unchanged_since(definition):
                 self.changes[name] = Change(name, now, definition)
         self._refusals = refusals
         self._incomplete = incomplete

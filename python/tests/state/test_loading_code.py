@@ -1,0 +1,72 @@
+"""When the code that loads a class counts as changed."""
+
+import re
+
+import pytest
+from deployments import Deployment
+from object_lives import installed, other_checksums
+
+pytestmark = pytest.mark.parametrize("mapping", ["dict", "table"])
+
+ADD = "shop.accounts[0] = Account(5); shop.accounts[1] = Account(0)"
+DROPS_SOME = """
+class Account:
+    def __init__(self, value):
+        self.value, self.cache = value, 0
+    def __setstate__(self, state):
+        {}
+        vars(self).update(state)
+        if self.value:
+            vars(self).pop("cache", None)
+"""
+
+
+def stored(mapping, statement, **options):
+    """Return a state with a record whose cache a load drops, although the class has been seen to keep another's."""
+    server = Deployment(DROPS_SOME.format(statement), mapping, **options)
+    server.write("shop.accounts[1] = Account(0)")
+    return server.write(ADD)
+
+
+def test_checksum_of_another_python_is_no_change(mapping):
+    state = stored(mapping, "pass")
+    with other_checksums():
+        assert Deployment(DROPS_SOME.format("pass"), mapping, state).read("shop.accounts[0].value") == 5
+
+
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [
+        ("state['value'] * 1", "state['value'] // 1"),
+        ("[each + 1 for each in ()]", "[each + 2 for each in ()]"),
+        ("state['value'] in ('a', 'b')", "state['value'] in ('a', 'c')"),
+    ],
+)
+def test_edit_under_the_same_python_is_a_change(mapping, before, after):
+    state = stored(mapping, before)
+    with pytest.raises(ValueError, match="loses its stored cache"):
+        Deployment(DROPS_SOME.format(after), mapping, state)
+
+
+def test_docstring_is_no_change(mapping):
+    Deployment(DROPS_SOME.format("'''New.'''"), mapping, stored(mapping, "'''Old.'''"))
+
+
+def test_upgrade_of_a_package_that_the_code_calls_is_no_change(mapping):
+    def upgrade(release):
+        helpers = installed("helpers", "")
+        exec(compile(f"def check(): return {release}", "/site-packages/helpers.py", "exec"), vars(helpers))  # noqa: S102
+        return "import helpers\n" + DROPS_SOME.format("helpers.check()")
+
+    server = Deployment(upgrade(1), mapping)
+    server.write("shop.accounts[1] = Account(0)")
+    state = server.write(ADD)
+    Deployment(upgrade(2), mapping, state)
+
+
+def test_state_without_a_version_of_python_loads_with_any_checksum(mapping):
+    with other_checksums():
+        state = stored(mapping, "pass")
+    state, count = re.subn(rb'"python"(: "[^"]+", )"own_code"', rb'"xxxxxx"\1"xxxxxxxx"', state)
+    assert count
+    assert Deployment(DROPS_SOME.format("pass"), mapping, state).read("shop.accounts[0].value") == 5
