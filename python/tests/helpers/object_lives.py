@@ -165,6 +165,18 @@ def other_checksums(offset: int = 1) -> Iterator[None]:
         yield
 
 
+@contextlib.contextmanager
+def definitions_of_last_release() -> Iterator[None]:
+    """Record of the classes only what release 0.10 does."""
+    as_json = _classes.Definition.rest_as_json
+
+    def without_new_keys(definition: _classes.Definition) -> dict[str, Any]:
+        return {key: value for key, value in as_json(definition).items() if key not in ("python", "own_code", "hints")}
+
+    with mock.patch.object(_classes.Definition, "rest_as_json", without_new_keys):
+        yield
+
+
 def count_loads(action: Callable[[], object]) -> int:
     """Return how many pickles an action loads."""
     count, load = 0, Loaded.__init__

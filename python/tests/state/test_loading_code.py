@@ -1,14 +1,12 @@
 """When the code that loads a class counts as changed."""
 
-import re
-
 import pytest
 from deployments import Deployment
-from object_lives import installed, other_checksums
+from object_lives import definitions_of_last_release, installed, other_checksums
 
 pytestmark = pytest.mark.parametrize("mapping", ["dict", "table"])
 
-ADD = "shop.accounts[0] = Account(5); shop.accounts[1] = Account(0)"
+ADD = "shop.accounts[0] = [Account(5), Account(0)]"
 DROPS_SOME = """
 class Account:
     def __init__(self, value):
@@ -21,17 +19,15 @@ class Account:
 """
 
 
-def stored(mapping, statement, **options):
-    """Return a state with a record whose cache a load drops, although the class has been seen to keep another's."""
-    server = Deployment(DROPS_SOME.format(statement), mapping, **options)
-    server.write("shop.accounts[1] = Account(0)")
-    return server.write(ADD)
+def stored(mapping, statement):
+    """Return a state with two records, of which a load drops the cache of only one."""
+    return Deployment(DROPS_SOME.format(statement), mapping).write(ADD)
 
 
 def test_checksum_of_another_python_is_no_change(mapping):
     state = stored(mapping, "pass")
     with other_checksums():
-        assert Deployment(DROPS_SOME.format("pass"), mapping, state).read("shop.accounts[0].value") == 5
+        assert Deployment(DROPS_SOME.format("pass"), mapping, state).read("shop.accounts[0][0].value") == 5
 
 
 @pytest.mark.parametrize(
@@ -58,15 +54,12 @@ def test_upgrade_of_a_package_that_the_code_calls_is_no_change(mapping):
         exec(compile(f"def check(): return {release}", "/site-packages/helpers.py", "exec"), vars(helpers))  # noqa: S102
         return "import helpers\n" + DROPS_SOME.format("helpers.check()")
 
-    server = Deployment(upgrade(1), mapping)
-    server.write("shop.accounts[1] = Account(0)")
-    state = server.write(ADD)
+    state = Deployment(upgrade(1), mapping).write(ADD)
     Deployment(upgrade(2), mapping, state)
 
 
 def test_state_without_a_version_of_python_loads_with_any_checksum(mapping):
-    with other_checksums():
+    with other_checksums(), definitions_of_last_release():
         state = stored(mapping, "pass")
-    state, count = re.subn(rb'"python"(: "[^"]+", )"own_code"', rb'"xxxxxx"\1"xxxxxxxx"', state)
-    assert count
-    assert Deployment(DROPS_SOME.format("pass"), mapping, state).read("shop.accounts[0].value") == 5
+    assert b'"python"' not in state
+    assert Deployment(DROPS_SOME.format("pass"), mapping, state).read("shop.accounts[0][0].value") == 5
