@@ -199,7 +199,10 @@ class Process:
         self._library = installed("lives_library", program.library_source())
         self.module = installed("lives_shop", program.source())
         with other_checksums(self._python):
-            self._state = ReplicaState("shop", self.module.Shop(), ["lives_library"], has_atomic=True)
+            tolerate = [self._library.Graph] if program.library else []
+            self._state = ReplicaState(
+                "shop", self.module.Shop(), ["lives_library"], has_atomic=True, tolerate=tolerate
+            )
         self._state.leader_commits_reads = True
 
     @contextlib.contextmanager

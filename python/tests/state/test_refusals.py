@@ -78,9 +78,14 @@ def test_tolerate_allows_no_class(mapping):
         with_library(PLAIN, mapping, state, allow="[]", tolerate="[Account]")
 
 
-def test_internals_of_a_library_get_a_note(mapping):
+def test_changed_class_of_an_installed_package_is_checked(mapping):
     state = with_library(PLAIN, mapping).write(ADD)
-    assert "ledgers.Account has changed" in with_library(GAINED, mapping, state).notes
+    with pytest.raises(ValueError, match="lack Account.new.*If ledgers.Account is the class of a library.*tolerate"):
+        with_library(GAINED, mapping, state)
+    with pytest.raises(ValueError, match="loses its stored old"):
+        with_library(PLAIN + FORGETS, mapping, state)
+    tolerated = with_library(GAINED, mapping, state, tolerate="[Account]").write("shop.accounts[1] = Account(6)")
+    assert with_library(GAINED, mapping, tolerated).read("shop.accounts[0].value") == 5
     with pytest.raises(ValueError, match="lack Account.new"):
         with_library(GAINED, mapping, state, allow="[Account]")
     with pytest.raises(ValueError, match="has old, and this version has new"):
@@ -112,6 +117,31 @@ def test_mended_class_is_checked_again(mapping):
     state = Deployment(PLAIN, mapping, state).write(ADD)
     with pytest.raises(ValueError, match="changes each time"):
         Deployment(PLAIN + COUNTS_LOADS.replace("+ 1", "+ 1000"), mapping, state)
+
+
+def test_new_migration_of_an_unstable_class_is_checked(mapping):
+    state = Deployment(PLAIN + COUNTS_LOADS, mapping, tolerate="[Account]").write(ADD)
+    multiplies = PLAIN + COUNTS_LOADS + "        self.value *= 100\n"
+    with pytest.raises(ValueError, match="changes each time.*name Account in the argument tolerate"):
+        Deployment(multiplies, mapping, state)
+
+    harmless = PLAIN + COUNTS_LOADS + "        self.value = int(self.value)\n"
+    state = Deployment(harmless, mapping, state, tolerate="[Account]").write("shop.accounts[1] = Account(6)")
+    assert Deployment(harmless, mapping, state).read("shop.accounts[0].value") == 5
+
+
+def test_unstable_class_may_gain_a_field(mapping):
+    state = Deployment(PLAIN + COUNTS_LOADS, mapping, tolerate="[Account]").write(ADD)
+    assert Deployment(GAINED + COUNTS_LOADS + "    new = 3\n", mapping, state).read("shop.accounts[0].new") == 3
+
+
+def test_new_migration_of_an_unstable_served_class_is_checked():
+    source = "import time\n" + PLAIN.replace("Account", "Shop").replace("= value, 0", "= 5, 0")
+    source += "    def __setstate__(self, state):\n        vars(self).update(state, old=time.monotonic_ns())\n"
+    state = Deployment(source, "dict").write()
+    Deployment(source, "dict", state)
+    with pytest.raises(ValueError, match="Shop changes each time"):
+        Deployment(source + "        self.value *= 100\n", "dict", state)
 
 
 def test_served_class_that_only_data_shows_to_be_unstable_outlasts_its_checksum(mapping):

@@ -68,6 +68,9 @@ class EntryUpgrader(Protocol):
     def check_saved(self, saved: Pickle, copy: Loaded) -> None:
         """Check the copy that was loaded from the new pickle of an entry."""
 
+    def keep_unknown_fields(self, stored: bytes, saved: Pickle) -> Pickle | None:
+        """Return an entry's new pickle with the stored fields that this version does not know, if it lacks any."""
+
     def schema_for(self, found: Mapping[Name, Any]) -> bytes:
         """Return this version's schema for the classes and functions in a pickle."""
 

@@ -64,7 +64,7 @@ class Table(MutableMapping[K, V]):
     """
 
     __module__ = "pyro_cluster"  # stored states have this name
-    __slots__ = ("_entries", "_first", "_last", "_lock", "_refusal", "_source", "_version")
+    __slots__ = ("_entries", "_first", "_last", "_lock", "_refusal", "_source", "_unread", "_version")
 
     _latest: ClassVar[object] = None  # replaced by a new object whenever a table is created
 
@@ -85,6 +85,7 @@ class Table(MutableMapping[K, V]):
     def _attach(self, stored: Any, source: Source | None) -> None:
         """Forget all loaded and changed entries, and read from ``stored``."""
         self._entries = Overlay(stored)  # ``updated`` has every entry that was loaded
+        self._unread: set[K] = set()  # the stored keys that were assigned without being loaded
         self._source = source
         self._lock = _NO_LOCK if source is None else source.lock
         self._refusal: str | None = None  # why this table may no longer be changed
@@ -127,8 +128,13 @@ class Table(MutableMapping[K, V]):
     def __setitem__(self, key: K, value: V) -> None:
         with self._lock:
             self._check_writable()
-            self._version += key not in self._entries
-            self._entries[key] = value
+            entries = self._entries
+            if key not in entries.updated:
+                if key not in entries:
+                    self._version += 1
+                elif key not in entries.added:
+                    self._unread.add(key)
+            entries[key] = value
 
     def __delitem__(self, key: K) -> None:
         with self._lock:

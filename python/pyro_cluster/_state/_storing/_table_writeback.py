@@ -103,6 +103,8 @@ class Writeback:
             if old is None or not entries.is_stored_as(old, saved.data):
                 entries.check_key(key)
                 write = _Write(key, entries.verify(saved), saved.data)
+                if old and key not in table._unread and (kept := entries.upgrader.keep_unknown_fields(old, saved)):
+                    write = _Write(key, entries.verify(kept), kept.data)
         except Exception as error:
             raise TypeError(f"cannot save {self.name(table, key)}: {describe(error)}") from error
         self.touched.append(value)

@@ -18,13 +18,14 @@ class ClassHistory:
         """Stored data: whether release 0.4 has done so."""
         self.has_served_with_any_code = False
         """Like ``has_served``, whatever the checksum was."""
+        self.versions: list[Definition] = []
+        """The definitions, in the order in which they have first appeared."""
         self._dropped: dict[int | None, set[str]] = {}  # by the checksum of the code that drops them
         self._positions: dict[str, int] = {}  # the order of the versions, by their repr
         self._first_with_field: dict[str, int] = {}
         self._layouts: set[frozenset[str]] = set()
         self._last_with_migration: dict[int | None, int] = {}  # the position of a version, by the checksum of its code
         self._latest_code: int | None = None
-        self._unstable_codes: set[int | None] = set()
 
     def add(self, written: Definition, is_from_release: bool) -> None:
         """Take note of the definition in the next schema."""
@@ -37,6 +38,8 @@ class ClassHistory:
         has_same_form = (written.layout, written.kind, written.form) == (now.layout, now.kind, now.definition.form)
         self.has_served_with_any_code |= has_same_form or self.has_served
 
+        if written not in self:
+            self.versions.append(written)
         position = self._positions.setdefault(repr(written), len(self._positions))
         self._layouts.add(frozenset(written.layout or ()))
         for name in written.layout or ():
@@ -46,8 +49,6 @@ class ClassHistory:
             self._last_with_migration[written.code] = position
         if written.code is not None:
             self._latest_code = written.code
-        if written.unstable:
-            self._unstable_codes.add(written.code)
         self._dropped.setdefault(written.code, set()).update(written.dropped or ())
 
     def with_dropped(self, written: Definition) -> Definition:
@@ -85,4 +86,6 @@ class ClassHistory:
         if self._latest_code is None:  # Stored data: schemas of release 0.4 do not record instability.
             return self._now.may_always_have_changed(written)
         # Schemas are never removed, but a class that was mended, and whose entries were rewritten, is stable again.
-        return not self._unstable_codes.isdisjoint({written.code, self._latest_code, self._now.definition.code})
+        codes = written.code, self._latest_code, self._now.definition.code
+        versions = [each.completed_by(self.versions) for each in self.versions if each.code in codes]
+        return any(each.unstable for each in versions) and not all(map(self._now.has_new_migration, versions))

@@ -12,7 +12,7 @@ import itertools
 import sys
 import types
 import zlib
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from datetime import timedelta
 from decimal import Decimal
 from typing import Any, NamedTuple
@@ -22,6 +22,8 @@ import msgspec
 from .._storing._allowlist import is_installed
 from .._storing._graph import attributes, dict_of, slot_values, slots
 from .._storing._pickling import dumps
+from ._changed_hints import narrowed_hints
+from ._hint_forms import Form, hint_forms
 
 Default = Callable[[Any], object]
 """Makes the value of a field for a record."""
@@ -74,6 +76,8 @@ class Definition(NamedTuple):
     """
     own_code: int | None = None
     """A checksum of the application's part of the loading code. It is comparable under the same ``python``."""
+    hints: dict[str, Form] | None = None
+    """The type hints of the attributes, as far as they say anything about the values."""
 
     @classmethod
     def from_json(cls, layout: list[str] | None, rest: Mapping[str, Any] | None) -> Definition:
@@ -112,6 +116,15 @@ class Definition(NamedTuple):
         if self.python is not None and self.python == other.python:
             return self.own_code == other.own_code
         return self.code == other.code
+
+    def completed_by(self, versions: Iterable[Definition]) -> Definition:
+        """Take ``python`` and ``own_code`` from the first of a class's versions that has the same ``code``.
+
+        Stored data: the schemas of releases up to 0.10 lack them for as long as their entries exist.
+        """
+        twins = (each for each in (self, *versions) if each.python is not None and each.code == self.code)
+        twin = next(twins, self)
+        return self._replace(python=twin.python, own_code=twin.own_code)
 
     def declares_same_as(self, other: Definition) -> bool:
         """Compare two definitions without their loading code, and without what servers have seen that do."""
@@ -166,12 +179,44 @@ class RecordClass:
             False,
             python=_PYTHON if load_code else None,
             own_code=_own_checksum(cls, load_code) if load_code else None,
+            hints=None if self.kind == "enum" else hint_forms(cls) or None,
         )
+
+    @functools.cached_property
+    def known_names(self) -> set[str]:
+        """The attributes that the class declares, and those that its methods use, apart from ``__setstate__``."""
+        members = [each for base in self.cls.__mro__ for each in vars(base).items()]
+        names = {*self.layout, *self.assigned, *self.definition.private_attributes, *(name for name, _ in members)}
+        for name, member in members:
+            method = member.fget if isinstance(member, property) else member
+            if isinstance(method, types.FunctionType) and name != "__setstate__" and not _is_library(method.__module__):
+                names.update(step.argval for step in _uses_of_self(method))
+        return names.union(self.definition.hints or ())
 
     def is_unchanged_since(self, written: Definition) -> bool:
         """Report whether the records of a stored definition load as they are, without any check."""
         today = self.definition
-        return today.declares_same_as(written) and today.has_same_code_as(written) and not written.unstable
+        is_alike = today.declares_same_as(written) and today.has_same_code_as(written)
+        return is_alike and not written.unstable and not self.narrowed_hints(written)
+
+    def narrowed_hints(self, written: Definition) -> dict[str, tuple[Form, Form]]:
+        return narrowed_hints(written.hints or {}, self.definition.hints or {})
+
+    def may_have_other_code(self, written: Definition) -> bool:
+        """Report whether the loading code may have changed. Without a stored checksum, the fields decide."""
+        if written.code is None:
+            return written.layout not in (None, self.layout)
+        return written.kind != self.kind or not self.definition.has_same_code_as(written)
+
+    def has_new_migration(self, written: Definition) -> bool:
+        """Like ``may_have_other_code``, unless the same program under another Python or release may be the cause."""
+        has_other_fields = written.layout not in (None, self.layout) or written.kind not in (None, self.kind)
+        return self.definition.has_other_code_than(written) or (has_other_fields and self.may_have_other_code(written))
+
+    def may_be(self, written: Definition) -> bool:
+        """Report whether a stored definition may be that of this very class, under any Python or release."""
+        has_same_form = written.layout in (None, self.layout) and written.form in (None, self.definition.form)
+        return has_same_form and not self.has_new_migration(written)
 
     def new_defaults(self, old: list[str]) -> dict[str, Callable[[], object]]:
         """Return a factory for the default of each new field. It raises if the default depends on the record."""
@@ -188,7 +233,7 @@ class RecordClass:
         """Report whether the records may have been unstable already in the version that wrote them."""
         if written.code is None:
             return written.layout in (None, self.layout)
-        return bool(written.unstable)
+        return bool(written.unstable) and not self.has_new_migration(self.respell(written))
 
     def respell(self, written: Definition) -> Definition:
         """Return a stored definition with the name that this Python has for its kind."""
@@ -394,18 +439,22 @@ def _assigned_by_constructor(cls: type) -> set[str]:
     methods = [step for step in steps if step]
     assigned = set()
     for method in methods:  # the list grows meanwhile
-        code = _written_code(method)
-        for before, step in itertools.pairwise(dis.get_instructions(code)):
-            owner = before.argval[-1] if isinstance(before.argval, tuple) and before.argval else before.argval
-            if not before.opname.startswith("LOAD_") or (owner,) != code.co_varnames[:1]:
-                continue
+        for step in _uses_of_self(method):
             if step.opname == "STORE_ATTR":
                 assigned.add(step.argval)
-            elif step.opname in ("LOAD_ATTR", "LOAD_METHOD"):
-                helper = _own_hook(cls, step.argval)
-                if helper and helper not in methods:
-                    methods.append(helper)
+            elif (helper := _own_hook(cls, step.argval)) and helper not in methods:
+                methods.append(helper)
     return assigned
+
+
+def _uses_of_self(method: types.FunctionType) -> Iterator[dis.Instruction]:
+    """Yield the instructions by which a method reads or assigns an attribute of ``self``."""
+    code = _written_code(method)
+    for before, step in itertools.pairwise(dis.get_instructions(code)):
+        owner = before.argval[-1] if isinstance(before.argval, tuple) and before.argval else before.argval
+        is_of_self = before.opname.startswith("LOAD_") and (owner,) == code.co_varnames[:1]
+        if is_of_self and step.opname in ("STORE_ATTR", "LOAD_ATTR", "LOAD_METHOD"):
+            yield step
 
 
 def _stable_repr(value: object) -> str:

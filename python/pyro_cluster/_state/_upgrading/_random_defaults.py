@@ -61,7 +61,8 @@ class RandomDefaults:
 
     def find(self) -> None:
         """Try the defaults again. Doing that during the load would make a counter skip numbers between records."""
-        for _, now, written in self._changes:
+        for change in self._changes:
+            now, written = change.now, change.written
             gets_defaults_from_constructor = now.is_positional or (now.cls is self._served and bool(now.fields))
             if gets_defaults_from_constructor and written.layout is not None:
                 omitted = self._local if now.cls is self._served else ()
@@ -86,7 +87,7 @@ class RandomDefaults:
 def _only_gains_attributes(change: Change) -> bool:
     """Report whether a class differs at most by new attributes, which its earlier version keeps in a dict."""
     now, written = change.now, change.written
-    if written.layout is None or change.may_have_other_code or written.options != now.definition.options:
+    if written.layout is None or now.may_have_other_code(written) or written.options != now.definition.options:
         return False
     had = [*written.layout, *(written.assigned or ()), *written.private_attributes]
     has = [*now.layout, *now.assigned, *now.definition.private_attributes]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Collection, Iterable
 from pickle import UnpicklingError
 
@@ -10,6 +11,7 @@ from .._storing._pickling import Name
 from ._classes import examine
 from ._comparison import declared_difference
 
+_PLATFORM = sys.stdlib_module_names | {"pyro_cluster"}
 _NOTES_PER_CLASS = 4  # Some problems quote a value, and so differ for each record.
 
 
@@ -26,6 +28,8 @@ class Refusals:
         self._problems: dict[type, set[str]] = {}
         self.notes: list[str] = []
         """What would have been refused. These notes last as long as the server runs."""
+        self.scanned_tables: set[tuple[str, str]] = set()
+        """The attributes whose table fits their changed hint, each with the old hint."""
 
     def is_internal(self, cls: type) -> bool:
         """Report whether only a library answers for the attributes of a class, so that its users cannot mend them."""
@@ -33,11 +37,20 @@ class Refusals:
         declares_fields = bool(examined.fields) or examined.kind == "enum"
         return not (declares_fields or self._allowed.names(cls) or self._allowed.owns(cls))
 
-    def refuse(self, cls: type, error: Exception) -> None:
-        """Raise the error of a check, unless the class only gets a note."""
-        is_up_to_library = self.is_internal(cls) and not isinstance(error, ApparentRename)
-        if cls not in self.declared and not is_up_to_library:
-            raise error
+    def refuse(self, cls: type, error: Exception, has_served: bool = False) -> None:
+        """Raise the error of a check, unless the class only gets a note.
+
+        An unchanged program must load its state. So the class of a library is excused if it ``has_served`` as it is
+        today, or if it comes with Python or with this package.
+        """
+        if cls not in self.declared:
+            if not self.is_internal(cls) or isinstance(error, ApparentRename):
+                raise error
+            if not has_served and cls.__module__.partition(".")[0] not in _PLATFORM:
+                raise UnpicklingError(
+                    f"{error}. If {cls.__module__}.{cls.__qualname__} is the class of a library that reads the "
+                    "pickles of its other versions, name it in the argument tolerate of serve"
+                ) from error
         self._note(cls, str(error))
 
     def refuse_together(self, classes: Collection[type], error: Exception) -> None:
@@ -63,9 +76,9 @@ class Refusals:
         if note not in self.notes:
             self.notes.append(note)
 
-    def checking(self, cls: type) -> _Checking:
+    def checking(self, cls: type, has_served: bool = False) -> _Checking:
         """Return a context that passes the UnpicklingError of a check to ``refuse``."""
-        return _Checking(self, cls)
+        return _Checking(self, cls, has_served)
 
     def difference(
         self, one: object, other: object, libraries: Iterable[Name], excused: Collection[type] = ()
@@ -110,8 +123,8 @@ class Refusals:
 class _Checking:
     """This surrounds several checks of each record, so it is cheaper than a ``contextlib.contextmanager``."""
 
-    def __init__(self, refusals: Refusals, cls: type) -> None:
-        self._refusals, self._class = refusals, cls
+    def __init__(self, refusals: Refusals, cls: type, has_served: bool) -> None:
+        self._refusals, self._class, self._has_served = refusals, cls, has_served
 
     def __enter__(self) -> None:
         pass
@@ -119,7 +132,7 @@ class _Checking:
     def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> bool:
         if not isinstance(error, UnpicklingError):
             return False
-        self._refusals.refuse(self._class, error)
+        self._refusals.refuse(self._class, error, self._has_served)
         return True
 
 

@@ -71,7 +71,8 @@ class RoundTrip:
     def evaluate(self, cls: type, example: str, excused: Collection[type]) -> None:
         """Raise UnstableRecord for a class that changes its stored records, unless it may always have done so."""
         if cls not in excused:
-            self._refusals.refuse(cls, UnstableRecord(cls, explain(cls, f" ({example})")))
+            problem = explain(cls, f" ({example})") + self._refusals.last_resort([cls])
+            self._refusals.refuse(cls, UnstableRecord(cls, problem))
         self.tolerated.add(cls)
 
 

@@ -171,3 +171,14 @@ def check_rename(cls: type, vanished: Collection[str], appeared: Collection[str]
             f"the stored {cls.__qualname__} has {', '.join(vanished)}, and this version has {', '.join(appeared)} "
             "instead: move the data to its new name in __setstate__, or delete it there"
         )
+
+
+def check_spelling(now: RecordClass, stored: Collection[str], loaded: Collection[str], unset: Collection[str]) -> None:
+    """Refuse a migration that has moved a value to a name that nothing reads, while a new field gets its default."""
+    removed = [name for name in stored if name not in loaded and name not in now.layout]
+    created = [name for name in loaded if name not in stored and name not in now.known_names]
+    if removed and created and unset:
+        raise UnpicklingError(
+            f"the __setstate__ of {now.name} removes {', '.join(removed)} and creates {', '.join(created)}, which the "
+            f"class does not declare, but it does not set {', '.join(unset)}: correct the name, or set that field too"
+        )

@@ -194,6 +194,8 @@ class EntryCheck:
 
     def _only_gains_defaults(self, prefix: bytes, change: Change) -> bool:
         now, written = change.now, change.written
+        if change.hints:
+            return False
         if written.kind is not None and (written.kind, written.form) != (now.kind, now.definition.form):
             return False
         if written.layout is None:

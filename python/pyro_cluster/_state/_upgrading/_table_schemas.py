@@ -56,7 +56,8 @@ class Schema:
         written = {name: (now.cls, history(now).with_dropped(self.written[name])) for name, now in self.classes.items()}
         incomplete = {now.cls for now in self.classes.values() if history(now).has_served_in_release}
         later_fields = {name: history(now).fields_since(self.written[name]) for name, now in self.classes.items()}
-        return Upgrade(written, self._application.refusals, incomplete, later_fields)
+        versions = {name: history(now).versions for name, now in self.classes.items()}
+        return Upgrade(written, self._application.refusals, incomplete, later_fields, versions)
 
     @functools.cached_property
     def suspects(self) -> list[type]:

@@ -13,6 +13,7 @@ from .._storing._table_store import Store
 from ._application import Application
 from ._table_check import EntryCheck
 from ._table_reader import EntryCopier, EntryReader
+from ._unknown_fields import UnknownFields
 from ._write_check import WriteCheck
 
 
@@ -25,9 +26,13 @@ class TableUpgrader:
         self._copier = EntryCopier(entries, application.codec)
         self._reader = EntryReader(application, entries, store)
         self._check = EntryCheck(application, entries, self._reader, store)
+        self._unknown = UnknownFields(entries, self._reader, self._copier)
 
     def check_saved(self, saved: Pickle, copy: Loaded) -> None:
         self._writes.check_entry(saved, copy, self._copier)
+
+    def keep_unknown_fields(self, stored: bytes, saved: Pickle) -> Pickle | None:
+        return self._unknown.keep(stored, saved)
 
     def schema_for(self, found: Mapping[Name, Any]) -> bytes:
         return self._reader.schemas.text_for(found)

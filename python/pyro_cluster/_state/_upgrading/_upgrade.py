@@ -5,22 +5,27 @@ upgrade has three steps:
 
 1. Read how each record is stored, without its class, and check that today's class takes that form whole.
 2. Load the records.
-3. Check that none has lost a value, and give them the defaults of new fields.
+3. Check that none has lost a value, give them the defaults of new fields, and check the values of changed hints.
 """
 
 from __future__ import annotations
 
 import functools
-from collections.abc import Callable, Collection, Mapping
+import itertools
+from collections.abc import Callable, Collection, Mapping, Sequence
+from contextlib import AbstractContextManager
 from pickle import UnpicklingError
 from typing import Any, NamedTuple
 
 from .._storing._graph import dict_of, is_mutable, reachable
 from .._storing._pickling import Loaded, Name, describe
+from .._storing._table import Table
+from ._changed_hints import changed_hint, fits, misfits
 from ._classes import Definition, RecordClass, examine, held_values
+from ._hint_forms import Form
 from ._refusals import Refusals
-from ._stored import StoredRecord, stored_records
-from ._stored_forms import check_enum, check_form, check_rename, check_state
+from ._stored import StoredRecord, named_values, stored_records
+from ._stored_forms import check_enum, check_form, check_rename, check_spelling, check_state
 
 Chooser = Callable[[Name, str, Callable[[], object]], object]
 """Returns the value of a new field, given the stored name of its class and a function that makes its default."""
@@ -32,20 +37,10 @@ class Change(NamedTuple):
     name: Name
     now: RecordClass
     written: Definition
-
-    @property
-    def may_have_other_code(self) -> bool:
-        """Whether the code that loads the records may have changed. Without a stored checksum, the fields decide."""
-        if self.written.code is None:
-            return self.written.layout not in (None, self.now.layout)
-        return self.written.kind != self.now.kind or not self.now.definition.has_same_code_as(self.written)
-
-    @property
-    def has_new_migration(self) -> bool:
-        """Like ``may_have_other_code``, unless the same program under another Python or release may be the cause."""
-        today, written = self.now.definition, self.written
-        has_other_fields = written.layout not in (None, today.layout) or written.kind not in (None, today.kind)
-        return today.has_other_code_than(written) or (has_other_fields and self.may_have_other_code)
+    has_served: bool
+    """Whether today's class may have served these records before, so that it is no new version."""
+    hints: dict[str, tuple[Form, Form]]
+    """The old and the new form of each hint that a stored value may no longer fit."""
 
     @property
     def lost_fields(self) -> list[str]:
@@ -72,6 +67,7 @@ class Upgrade:
 
     Records of the classes in ``incomplete`` may lack attributes that ``__init__`` assigns, since a release has
     already served them so. ``later_fields`` are those that a class is known to have gained only after the writer.
+    ``versions`` are all definitions that a store records of a class.
     """
 
     def __init__(
@@ -80,25 +76,35 @@ class Upgrade:
         refusals: Refusals,
         incomplete: Collection[type] = (),
         later_fields: Mapping[Name, Collection[str]] | None = None,
+        versions: Mapping[Name, Sequence[Definition]] | None = None,
     ) -> None:
         self.changes: dict[Name, Change] = {}
         for name, (cls, stored) in written.items():
             now = examine(cls)
-            definition = now.respell(stored)
+            others = (versions or {}).get(name, ())
+            definition = _with_later_hints(now.respell(stored).completed_by(others), now, others)
             if not now.is_unchanged_since(definition):
-                self.changes[name] = Change(name, now, definition)
+                has_served = any(now.may_be(each.completed_by(others)) for each in (definition, *others))
+                self.changes[name] = Change(name, now, definition, has_served, now.narrowed_hints(definition))
         self._refusals = refusals
         self._incomplete = incomplete
         self._later_fields = later_fields or {}
         self.undeclared: set[str] = set()
         """The fields that loaded records have, and that their class does not declare."""
 
+    def _checking(self, change: Change) -> AbstractContextManager[None]:
+        return self._refusals.checking(change.now.cls, change.has_served)
+
+    def _refuse(self, change: Change, error: UnpicklingError) -> None:
+        self._refusals.refuse(change.now.cls, error, change.has_served)
+
     def load(self, pickled: bytes, unpickle: Callable[[bytes], Loaded], served: type | None, choose: Chooser) -> Any:
         """Raise UnpicklingError if a value would be lost. The caller completes an instance of ``served``."""
         if not self.changes:
             return unpickle(pickled).value
 
-        stored = self._check_stored(pickled)
+        records = stored_records(pickled)
+        stored = self._check_stored(records)
         loaded = self._unpickle(pickled, unpickle)
         parts = loaded.parts()
         completed = set()
@@ -106,7 +112,7 @@ class Upgrade:
             record = parts[position]
             if type(record) is not change.now.cls:  # a __new__ or an allowed function has made something else
                 continue
-            checking = self._refusals.checking(change.now.cls)
+            checking = self._checking(change)
             with checking:
                 check_state(stored_record.loaded_state(parts), change.now, change.written)
             names = list(stored_record.form().names)
@@ -122,19 +128,50 @@ class Upgrade:
                 completed.add(id(record))
         if completed:
             _rehash(parts.values(), completed)
+        if any(change.hints for change in self.changes.values()):
+            real = {id(record): parts[position] for position, record in records.items()}
+            for position, (change, stored_record) in stored.items():
+                self._check_hints(parts[position], change, stored_record, real, loaded.value)
         return loaded.value
 
-    def _check_stored(self, pickled: bytes) -> dict[int, tuple[Change, StoredRecord]]:
+    def _check_hints(
+        self, record: object, change: Change, stored: StoredRecord, real: Mapping[int, object], root: object
+    ) -> None:
+        """Refuse a value that only the old hint allows. ``real`` has the loaded objects by the ids of stand-ins."""
+        if not change.hints or type(record) is not change.now.cls:
+            return
+        values = held_values(record)
+        unconverted = named_values(stored.state)[1] if change.now.migrates else {}
+        for name, (old, new) in change.hints.items():
+            if name not in values:
+                continue
+            value, field = values[name], f"{change.now.name}.{name}"
+            # A standby loads the object several times a second, which is too often to scan a table.
+            scan = field, repr(old)
+            if type(value) is Table and scan in self._refusals.scanned_tables:
+                continue
+            found = list(itertools.islice(misfits(value, old, new), 1))
+            if not found and name in unconverted and not fits(value, new):  # The migration may convert it wrongly.
+                has_fitted = fits(unconverted[name], old, False, lambda each: real.get(id(each), each))
+                found = [value] if has_fitted else []
+            # The __setstate__ of its owner may have replaced the record.
+            if found and id(record) in reachable(root):
+                self._refuse(change._replace(has_served=False), changed_hint(field, found[0], old, new))
+                return
+            if type(value) is Table and value:
+                self._refusals.scanned_tables.add(scan)
+
+    def _check_stored(self, records: Mapping[int, StoredRecord]) -> dict[int, tuple[Change, StoredRecord]]:
         """Return the records of changed classes, by their position in the pickle."""
-        for _, now, written in self.changes.values():
-            if "enum" in (now.kind, written.kind):
-                with self._refusals.checking(now.cls):
-                    check_enum(now, written)
+        for each in self.changes.values():
+            if "enum" in (each.now.kind, each.written.kind):
+                with self._checking(each):
+                    check_enum(each.now, each.written)
         found = {}
-        for position, record in stored_records(pickled).items():
+        for position, record in records.items():
             change = self.changes.get(record.class_name)
             if change is not None and change.now.kind != "enum":
-                with self._refusals.checking(change.now.cls):
+                with self._checking(change):
                     check_form(record, change.now, change.written)
                 found[position] = change, record
         return found
@@ -165,8 +202,10 @@ class Upgrade:
 
         dropped = [name for name in old if name not in now.layout]
         kept = [name for name in dropped if name in present]
-        with self._refusals.checking(now.cls):
+        with self._checking(change):
             check_rename(now.cls, dropped if change.has_old_migration else kept, unmaintained)
+            if new and now.migrates and not change.has_served:
+                check_spelling(now, stored_names, present, new)
         if now.fields and written.layout is not None:
             self.undeclared.update(f"{now.name}.{name}" for name in kept)
 
@@ -177,7 +216,7 @@ class Upgrade:
             elif default := now.defaults.get(name):
                 object.__setattr__(record, name, choose(change.name, name, functools.partial(default, record)))
             elif self._is_required(change, name) and not hasattr(record, name):
-                self._refusals.refuse(now.cls, _lacks_default(now.cls, name))
+                self._refuse(change, _lacks_default(now.cls, name))
         self._complete_attributes(record, change)
         return bool(new)
 
@@ -205,12 +244,25 @@ class Upgrade:
             for name in now.assigned:
                 if name not in known and not hasattr(record, name):
                     error = UnpicklingError(f"stored records lack {now.name}.{name}: set it in __setstate__")
-                    self._refusals.refuse(now.cls, error)
+                    self._refuse(change, error)
 
     def _is_required(self, change: Change, name: str) -> bool:
         if change.written.layout is None:  # the field may be an old one that is not always assigned
             return change.now.requires(name)
         return bool(change.now.fields) or change.now.cls not in self._incomplete
+
+
+def _with_later_hints(written: Definition, now: RecordClass, versions: Sequence[Definition]) -> Definition:
+    """Add the previous version's hints for the fields that the writer of an entry lacked, or has no hints for.
+
+    That is needless once a version with today's hint has been accepted.
+    """
+    hints = dict(written.hints or {})
+    for name, form in (now.definition.hints or {}).items():
+        forms = [each.hints[name] for each in versions if each.hints and name in each.hints]
+        if forms and form not in forms:
+            hints.setdefault(name, forms[-1])
+    return written._replace(hints=hints or None)
 
 
 def _check_loaded(record: Any, change: Change, stored_names: list[str]) -> None:
@@ -228,7 +280,7 @@ def _check_loaded(record: Any, change: Change, stored_names: list[str]) -> None:
         dropped_by_writer = written.dropped or ()
         lost = [name for name in declared if name not in present and name not in dropped_by_writer]
         # An unchanged __setstate__ may drop a stored cache, but not everything.
-        if lost and (change.has_new_migration or lost == declared):
+        if lost and (now.has_new_migration(written) or lost == declared):
             raise UnpicklingError(f"{now.name} loses its stored {lost[0]} when it is loaded: set it in __setstate__")
 
     if written.computed is not None and now.has_dict:

@@ -22,9 +22,9 @@ from ._merged_keys import Merge, find_merges
 from ._random_defaults import RandomDefaults
 from ._round_trip import explain
 from ._stored import stored_attributes, stored_names
-from ._stored_forms import check_rename
+from ._stored_forms import check_rename, check_spelling
 from ._table_upgrader import TableUpgrader
-from ._upgrade import Change, Upgrade
+from ._upgrade import Upgrade
 from ._write_check import WriteCheck
 
 _Written = dict[Name, tuple[type, Definition]]
@@ -82,6 +82,7 @@ class ClassUpgrader:
             self._refusals.refuse(merge.cls, UnpicklingError(merge.explain()))
         self._codec.initial.check_shared(obj)
         self._check_renamed_attributes(obj, header["attributes"], pickled)
+        self._check_spelling(obj, header["attributes"], pickled, upgrade)
         self._codec.initial.complete(obj, header["attributes"])
         self._application.undeclared |= upgrade.undeclared
         return obj
@@ -99,6 +100,17 @@ class ClassUpgrader:
         new = {*initial.new_attributes(obj, known), *leftovers}
         with self._refusals.checking(self._codec.served):
             check_rename(self._codec.served, vanished, sorted(new))
+
+    def _check_spelling(self, obj: object, known: list[str], pickled: bytes, upgrade: Upgrade) -> None:
+        served: type = self._codec.served
+        initial, now = self._codec.initial, examine(served)
+        is_new_version = any(change.now is now and not change.has_served for change in upgrade.changes.values())
+        if is_new_version and now.migrates and (unset := initial.new_attributes(obj, known)):
+            stored = stored_attributes(pickled)
+            # The __setstate__ creates some attributes at each load, also for the initial object.
+            loaded = [name for name in attributes(obj) if name in stored or name not in initial.saved]
+            with self._refusals.checking(now.cls):
+                check_spelling(now, stored, loaded, unset)
 
     def check_loaded(self, obj: object, header: Mapping[str, Any], pickled: bytes, tables: TableNumbers | None) -> None:
         written = self._written_classes(header, pickled)
@@ -122,8 +134,8 @@ class ClassUpgrader:
         notes += self._application.dropped.notes()
         if undeclared := ", ".join(sorted(self._application.undeclared)):
             notes.append(
-                f"stored records have {undeclared}, which this version does not declare. They keep that, but a record "
-                "that a method builds in their place does not, as with dataclasses.replace"
+                f"stored records have {undeclared}, which this version does not declare. They keep that. A record "
+                "that a method builds in their place keeps it only in an entry of a table that the call has read"
             )
         return notes + self._refusals.notes
 
@@ -156,14 +168,13 @@ class ClassUpgrader:
     def _excused(self, written: _Written) -> list[type]:
         """Return the classes whose records may have been unstable all along.
 
-        They are tolerated, because refusing them would make an existing state impossible to load.
+        They are tolerated, because an unchanged program must load its state. A new migration ends that.
         """
         excused = []
-        for name, (cls, definition) in written.items():
+        for cls, definition in written.values():
             now = examine(cls)
             if cls is self._codec.served:  # Not every save has checked it.
-                change = Change(name, now, now.respell(definition))
-                is_excused = bool(definition.unstable) or not change.has_new_migration
+                is_excused = not now.has_new_migration(now.respell(definition))
             else:
                 is_excused = now.may_always_have_changed(definition)
             if is_excused:
