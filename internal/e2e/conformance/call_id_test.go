@@ -10,9 +10,15 @@ import (
 )
 
 // wantOwnCallIDs checks that all executions of a call saw one call id, which no other call had.
-func wantOwnCallIDs(t *testing.T, worlds ...*testbed) {
+// Each execution of a call of outer makes new nested calls, under the same names.
+func wantOwnCallIDs(t *testing.T, outer *testbed, inner ...*testbed) {
 	t.Helper()
-	ids, calls := make(map[string]string), make(map[string]string)
+	ids, calls := make(map[string][]string), make(map[string]string)
+	starts := outer.journal(t, "start")
+	worlds := inner
+	if !outer.kind.in(stockServers) { // a stock server has no call ids
+		worlds = append(worlds, outer)
+	}
 	for _, w := range worlds {
 		seen := w.journal(t, "id")
 		if len(seen) == 0 {
@@ -20,15 +26,19 @@ func wantOwnCallIDs(t *testing.T, worlds ...*testbed) {
 		}
 		for pair := range seen {
 			call, id, _ := strings.Cut(pair, "=")
+			allowed := 1
+			if caller, _, isNested := strings.Cut(call, "."); isNested {
+				allowed = len(starts[caller])
+			}
 			switch {
 			case !callIDPattern.MatchString(id):
 				t.Errorf("%s has the id %q", call, id)
-			case ids[call] != "":
+			case len(ids[call]) >= allowed:
 				t.Errorf("%s has the ids %s and %s", call, ids[call], id)
 			case calls[id] != "":
 				t.Errorf("%s and %s share the id %s", calls[id], call, id)
 			}
-			ids[call], calls[id] = id, call
+			ids[call], calls[id] = append(ids[call], id), call
 		}
 	}
 }
@@ -54,7 +64,6 @@ func crashInCalls(method string) func(t *testing.T, w *testbed) {
 	}
 }
 
-// A stock server has no call ids.
 var _ = rows(
 	row{rule: 6, name: "call id of a retried read", servers: allServers &^ stockServers, members: 2, run: crashInCalls("read")},
 	row{rule: 6, name: "call id of a retried write", servers: replicated &^ stockServers, members: 2, run: crashInCalls("write")},
@@ -80,14 +89,11 @@ var _ = rows(
 	row{rule: 6, name: "call id of nested and one-way calls", servers: groups | primaryMode, members: 1, run: func(t *testing.T, w *testbed) {
 		inner := newTestbed(t, w.nodes, goGroup, 1, 0)
 		w.each(t, func(t *testing.T, c *client) {
+			// The read runs twice if it is hedged, as when a node of a busy machine misses a probe.
 			c.do("read", callTwice(inner)).want(t, succeeded)
-			c.do("write", callTwice(inner)).want(t, succeeded)
+			w.wantOnce(t, c.do("write", callTwice(inner)).want(t, succeeded))
 			w.awaitStart(t, c.do("notify", nothing).want(t, succeeded).ID)
 		})
-		if w.kind.in(stockServers) {
-			wantOwnCallIDs(t, inner)
-		} else {
-			wantOwnCallIDs(t, inner, w)
-		}
+		wantOwnCallIDs(t, w, inner)
 	}},
 )

@@ -81,7 +81,7 @@ func newTestbed(t *testing.T, n *nodes, kind serverKind, members int, clients cl
 		uris = append(uris, w.uri(i))
 	}
 	if kind == stockActive {
-		n.admin(t, append([]string{"replicate", w.name, "--state", "get_state,set_state"}, uris...)...)
+		n.admin(t, append([]string{"replicate", w.name, "--mode", "active", "--state", "get_state,set_state"}, uris...)...)
 	}
 	w.connect(t, clients)
 	return w
