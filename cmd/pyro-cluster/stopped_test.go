@@ -75,7 +75,7 @@ func TestRecoveredObjectIsSuspended(t *testing.T) {
 	deposit := func(amount string) string {
 		return must(t, "call", "PYRONAME:bank", "deposit", "joe", amount, "--ns", ns, "--timeout=1m")
 	}
-	must(t, "replicate", "bank", "--state=get_state,set_state", startStockBank(t), "--ns", ns)
+	must(t, "replicate", "bank", "--mode=active", "--state=get_state,set_state", startStockBank(t), "--ns", ns)
 	deposit("1")
 	node.stop()
 	if err := os.CopyFS(survivor, os.DirFS(dir)); err != nil {

@@ -4,7 +4,7 @@
 
 and make the three one bank:
 
-    pyro-cluster replicate bank --mode primary --state get_state,set_state PYRO:bank@localhost:7001 PYRO:bank@localhost:7002 PYRO:bank@localhost:7003
+    pyro-cluster replicate bank --state get_state,set_state PYRO:bank@localhost:7001 PYRO:bank@localhost:7002 PYRO:bank@localhost:7003
 """
 import sys
 

@@ -47,14 +47,13 @@ available as long as one member is alive, and a member that comes back gets the 
 programs.  The class needs two methods, which you name in --state: one returns the state as plain data, and the other sets it.  See
 docs/stock-replicas.md.
 
-With --mode primary, one member runs each call and the nodes commit the resulting state.  This mode is recommended, but it is not the default.
-With --mode active, every member runs every call, so the class must be deterministic: it must not use the clock, random numbers or files.
+A new object is in primary mode: one member runs each call, and the nodes commit the resulting state.  With --mode active, every member runs
+every call, so the class must be deterministic: it must not use the clock, random numbers or files.
 
-If you list the members by URI, they must all have the same state, unless --from names the member whose state to use.  With --group, the object
-starts with the state of the group's first member.  The command returns when the members are in sync.  To change the members later, run
-replicate again with the same NAME.  To change the mode, run it again with --mode.`,
-		Example: `  pyro-cluster replicate bank --mode primary --state get_state,set_state PYRO:bank@h1:7000 PYRO:bank@h2:7000 PYRO:bank@h3:7000
-  pyro-cluster replicate bank --mode primary --state get_state,set_state --group banks
+The members of a new object must all have the same state, unless --from names the member whose state to use.  The command returns when the
+members are in sync.  To change the members later, run replicate again with the same NAME.  To change the mode, run it again with --mode.`,
+		Example: `  pyro-cluster replicate bank --state get_state,set_state PYRO:bank@h1:7000 PYRO:bank@h2:7000 PYRO:bank@h3:7000
+  pyro-cluster replicate bank --state get_state,set_state --group banks
   pyro-cluster replicate bank --mode active
   pyro-cluster replicate status bank
   pyro-cluster replicate end bank`,
@@ -66,17 +65,23 @@ replicate again with the same NAME.  To change the mode, run it again with --mod
 			case len(args) == 1 && d.Mode != "" && len(state)+len(d.Read) == 0 && d.Group+d.From == "": // a switch of modes
 			case len(args) == 0 || (len(args) == 1 && d.Group == ""):
 				return env.UsageError(errors.New("want a NAME, and the URI of each member or --group"), help)
-			case d.Group != "" && (len(args) > 1 || d.From != ""):
-				return env.UsageError(errors.New("--group takes the place of URIs and --from"), help)
+			case d.Group != "" && len(args) > 1:
+				return env.UsageError(errors.New("--group takes the place of URIs"), help)
 			case len(state) != 2:
 				return env.UsageError(fmt.Errorf("--state is %q", strings.Join(state, ",")), "name the method that returns the state and the one that sets it: --state get_state,set_state")
 			}
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			d.Members = args[1:]
+			d.Members, d.CompareGroup = args[1:], d.Group != ""
 			if len(state) == 2 {
 				d.Get, d.Set = state[0], state[1]
+			}
+			if d.Mode == "" {
+				var err error
+				if d.Mode, err = defaultMode(e, cmd, args[0]); err != nil {
+					return err
+				}
 			}
 			definition, err := json.Marshal(d)
 			if err != nil {
@@ -87,7 +92,7 @@ replicate again with the same NAME.  To change the mode, run it again with --mod
 	}
 	cmd.Flags().StringSliceVar(&state, "state", nil, "`GET,SET`: the method that returns the state, and the method that sets it")
 	cmd.Flags().StringSliceVar(&d.Read, "read", nil, "read-only `methods`, which run on only one member")
-	cmd.Flags().StringVar((*string)(&d.Mode), "mode", "", "replication `mode`: primary or active (default: active for a new object, otherwise the current mode)")
+	cmd.Flags().StringVar((*string)(&d.Mode), "mode", "", "replication `mode`: primary or active (default: primary for a new object, otherwise the current mode)")
 	cmd.Flags().StringVar(&d.Group, "group", "", "object `group` whose servers are the members")
 	cmd.Flags().StringVar(&d.From, "from", "", "`URI` of the member whose state a new object starts with")
 	cmd.AddCommand(&cobra.Command{
@@ -114,6 +119,19 @@ replicate again with the same NAME.  To change the mode, run it again with --mod
 		},
 	}, newEnd(e), newState(e), newLoad(e), newSave(e), newSkip(e), newResume(e))
 	return cmd
+}
+
+// defaultMode returns primary mode for a new object, and for an existing one the empty mode, which keeps
+// its own.  The nodes cannot choose: to them, an empty mode in a new or stored definition is active mode.
+func defaultMode(e *env.Env, cmd *cobra.Command, name string) (conductor.Mode, error) {
+	switch err := call(e, cmd, "status", nil, name); {
+	case errors.Is(err, errUnknownObject):
+		return conductor.ModePrimary, nil
+	case errors.Is(err, python.PermissionError):
+		return "", env.Fail(env.ExitRefused, err, "name the mode with --mode, or get the permission, which is needed to see whether the object is new")
+	default:
+		return "", err
+	}
 }
 
 // contracts mark the methods that may be retried at another node.  These are all except skip and the

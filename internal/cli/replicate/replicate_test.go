@@ -56,6 +56,9 @@ func run(t *testing.T, status string, args ...string) (out string, asked [][]any
 			if args[0] == "nothing" {
 				return nil, python.NamingError.New("nothing is no replicated object")
 			}
+			if args[0] == "hidden" {
+				return nil, python.PermissionError.New("joe may not look up hidden")
+			}
 			return answer(status)(ctx, args)
 		}},
 		{Name: "list", Func: answer([]string{"bank", "shop"})},
@@ -81,15 +84,31 @@ func TestReplicate(t *testing.T) {
 	const status = `{"members": [{"uri": "PYRO:bank@h1:7000", "in_step": true}, {"uri": "PYRO:bank@h2:7000", "behind": 12, "trouble": "refused"}],
 		"repaired": 2, "different": ["now"], "trouble": "no state"}`
 	out, asked, err := run(t, status, "bank", "--state", "get_state,set_state", "--read", "balance", "PYRO:bank@h1:7000", "PYRO:bank@h2:7000")
-	if err != nil || len(asked) != 1 {
+	if err != nil || len(asked) != 2 {
 		t.Fatalf("asked %q, %v", asked, err)
 	}
-	if want := `{"members":["PYRO:bank@h1:7000","PYRO:bank@h2:7000"],"get":"get_state","set":"set_state","read":["balance"]}`; asked[0][0] != "bank" || asked[0][1] != want {
-		t.Errorf("asked for %q\nwant %q", asked[0], want)
+	if want := `{"members":["PYRO:bank@h1:7000","PYRO:bank@h2:7000"],"get":"get_state","set":"set_state","read":["balance"]}`; asked[1][0] != "bank" || asked[1][1] != want {
+		t.Errorf("asked for %q\nwant %q", asked[1], want)
 	}
 	for _, want := range []string{"PYRO:bank@h1:7000\tin sync\t", "PYRO:bank@h2:7000\tout of sync\t", "\t12\trefused\n", "no state\n", "2 times\n", "differently: now\n"} {
 		if !strings.Contains(columnGap.ReplaceAllString(out, "\t"), want) {
 			t.Errorf("got %q\nwant %q in it", out, want)
+		}
+	}
+}
+
+func TestDefinition(t *testing.T) {
+	t.Parallel()
+	for args, want := range map[string]string{
+		"nothing --state g,s PYRO:bank@h1:7000":                      `"mode":"primary"}`,
+		"nothing --state g,s --mode active PYRO:bank@h1:7000":        `"mode":"active"}`,
+		"hidden --state g,s --mode primary PYRO:bank@h1:7000":        `"mode":"primary"}`,
+		"bank --state g,s PYRO:bank@h1:7000":                         `"read":null}`,
+		"nothing --state g,s --group banks --from PYRO:bank@h1:7000": `"mode":"primary","group":"banks","from":"PYRO:bank@h1:7000","compare_group":true}`,
+	} {
+		_, asked, err := run(t, "{}", strings.Fields(args)...)
+		if err != nil || !strings.HasSuffix(asked[len(asked)-1][1].(string), want) {
+			t.Errorf("%s: asked %q, %v, want a definition that ends with %s", args, asked, err, want)
 		}
 	}
 }
@@ -103,6 +122,7 @@ func TestErrors(t *testing.T) {
 		{"bank", env.ExitUsage},
 		{"bank PYRO:bank@h1:7000", env.ExitUsage},
 		{"bank PYRO:bank@h1:7000 --state get_state", env.ExitUsage},
+		{"hidden PYRO:bank@h1:7000 --state g,s", env.ExitRefused},
 		{"end nothing", env.ExitNotFound},
 		{"status nothing", env.ExitNotFound},
 	} {

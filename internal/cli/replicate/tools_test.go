@@ -15,7 +15,7 @@ func TestFlagsThatDoNotFit(t *testing.T) {
 	t.Parallel()
 	for _, args := range []string{
 		"bank --mode primry", "bank --mode=", "bank --group banks", "bank --mode primary --read balance",
-		"bank --state g,s --group banks PYRO:bank@h1:7000", "bank --state g,s --group banks --from PYRO:bank@h1:7000",
+		"bank --state g,s --group banks PYRO:bank@h1:7000",
 	} {
 		if _, asked, err := run(t, "", strings.Fields(args)...); exitCode(err) != env.ExitUsage || len(asked) > 0 {
 			t.Errorf("%s: asked %q, got %v, want an error of usage", args, asked, err)

@@ -67,7 +67,7 @@ func startReplicated(t *testing.T, name, script string) (b *replicatedObject, ur
 		b.launch(t, i)
 		uris = append(uris, "PYRO:"+name+"@"+host+":"+b.port)
 	}
-	b.run(t, append([]string{"replicate", name, "--state", "get_state,set_state"}, uris...)...)
+	b.run(t, append([]string{"replicate", name, "--mode", "active", "--state", "get_state,set_state"}, uris...)...)
 	return b, uris
 }
 

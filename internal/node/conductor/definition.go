@@ -30,9 +30,12 @@ type Definition struct {
 	Mode Mode `json:"mode,omitempty" pyro:"mode"`
 	// Group names the object group whose servers are the members, in place of Members.
 	Group string `json:"group,omitempty" pyro:"group"`
-	// From is the member whose state a new object starts with.  Without it, listed members must all
-	// have the same state, and a group starts with that of its first member.
+	// From is the member whose state a new object starts with.  Without it, the members must all
+	// have the same state.
 	From string `json:"from,omitempty" pyro:"from"`
+	// CompareGroup applies that rule to a group, which otherwise starts with the state of its first member.
+	// The command "replicate" sets it.  Sidecars and servers of pc.serve do not, since they join one by one.
+	CompareGroup bool `json:"compare_group,omitempty" pyro:"compare_group"`
 	// SeedSize is a sidecar's measure of the data that the object began with, or zero.  The nodes only
 	// store it.
 	SeedSize int `json:"seed_size,omitempty" pyro:"seed_size"`
@@ -83,6 +86,11 @@ func (d *Definition) isOnlyMode() bool {
 // hasPackageMethods reports whether the state methods are those of pc.serve, which speak the protocol
 // of chain_member.go.
 func (d *Definition) hasPackageMethods() bool { return d.Get == joinedGet }
+
+// comparesStates reports whether the first state is read from all members, which must agree.
+func (d *Definition) comparesStates() bool {
+	return d.Group == "" || (d.CompareGroup && !d.hasPackageMethods())
+}
 
 // isOfPackage reports whether this is the definition that servers of pc.serve create by joining.
 func (d *Definition) isOfPackage(object string) bool {
@@ -144,8 +152,8 @@ func (d *Definition) check() error {
 		return fmt.Errorf("mode is %q, want primary or active", d.Mode)
 	case d.isOnlyMode():
 		return nil
-	case d.Group != "" && (len(d.Members) > 0 || d.From != ""):
-		return errors.New("a group takes the place of listed members, and the state of its first member counts")
+	case d.Group != "" && len(d.Members) > 0:
+		return errors.New("a group takes the place of listed members")
 	case d.Get == "" || d.Set == "":
 		return errors.New("want the names of two methods, that return the state and set it")
 	case (len(d.Members) == 0 && d.Group == "") || len(d.Members) > maxMembers:
@@ -167,10 +175,14 @@ func (d *Definition) check() error {
 		}
 		seen[uri.String()] = true
 	}
-	if from, err := python.ParseURI(d.From); d.From != "" && (err != nil || !seen[from.String()]) {
-		return fmt.Errorf("the state is to come from %s, which is no member", d.From)
+	if from, err := python.ParseURI(d.From); d.From != "" && (err != nil || (d.Group == "" && !seen[from.String()])) {
+		return errSourceIsNoMember(d.From)
 	}
 	return nil
+}
+
+func errSourceIsNoMember(from string) error {
+	return fmt.Errorf("the state is to come from %s, which is no member: name one of the members with --from", from)
 }
 
 // checkFree returns an error if one of the members belongs to another object, since each object's

@@ -37,6 +37,33 @@ func TestFirstStatesDiffer(t *testing.T) {
 	})
 }
 
+func TestFirstStatesOfGroupDiffer(t *testing.T) {
+	inTestbed(t, func(w *testbed) {
+		join := func(host string, balance int) {
+			w.start(host).bank.SetState(map[string]int{"irmen": balance})
+			if _, err := w.nodes["a"].Apply(w.Context(), fsm.Command{Kind: fsm.KindJoin, Name: "shops", Member: fsm.Member{URI: "PYRO:bank@" + host + ":1"}}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		join("poor", 0)
+		join("rich", 1000)
+		const shop = `{"group": "shops", "compare_group": true, "mode": "primary", "get": "get_state", "set": "set_state"`
+		for rest, want := range map[string]string{`}`: "different states", `, "from": "PYRO:bank@typo:1"}`: "no member"} {
+			if err := w.operateAt("define", nil, "shop", shop+rest); err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("%s: got %v, want an error with %q", rest, err, want)
+			}
+		}
+		w.mustOperate("define", nil, "shop", shop+`, "from": "PYRO:bank@rich:1"}`)
+		w.deposit(w.proxy("a", "shop"), "deposit", 1, 1001)
+
+		join("late", 7)
+		w.mustOperate("leave", nil, "shop", "PYRO:bank@rich:1")
+		w.mustOperate("leave", nil, "shop", "PYRO:bank@poor:1")
+		w.elect("b")
+		w.deposit(w.proxy("a", "shop"), "deposit", 1, 1002)
+	})
+}
+
 func TestSwitchModesAndEnd(t *testing.T) {
 	inTestbed(t, func(w *testbed) {
 		p := w.proxy("b", "bank")

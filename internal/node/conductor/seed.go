@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -102,6 +103,9 @@ func (v *supervisor) seedFromFirst(ctx context.Context, d *Definition, members [
 	if len(members) == 0 {
 		return permanentError{errors.New("it has no member yet, whose state it starts with")}
 	}
+	if d.From != "" && !slices.ContainsFunc(members, func(m endpoint) bool { return isURI(d.From, m.uri) }) {
+		return permanentError{errSourceIsNoMember(d.From)}
+	}
 	ctx, cancel := context.WithTimeout(ctx, seedTimeout)
 	defer cancel()
 	var inspections []*inspection
@@ -136,7 +140,7 @@ func (v *supervisor) seedFromFirst(ctx context.Context, d *Definition, members [
 		case !sameState(source.state, x.state):
 			return permanentError{errStatesDiffer(source.uri, m.uri)}
 		}
-		if source != nil && d.Group != "" {
+		if source != nil && !d.comparesStates() {
 			break
 		}
 	}

@@ -14,8 +14,7 @@ import (
 // a restore without states.  So a member may answer that its tables follow in parts, and inParts is then set.
 func (v *supervisor) inspectFirst(ctx context.Context, d *Definition, m endpoint, term uint64, unlessInitial bool) (x *inspection, inParts bool) {
 	canStoreChain := d.hasPackageMethods() && d.mode() == ModePrimary
-	comparesStates := d.Group == ""
-	if !d.hasPackageMethods() || comparesStates {
+	if !d.hasPackageMethods() || d.comparesStates() {
 		return v.fence.inspect(ctx, m, term, d.Get), false
 	}
 	x = v.fence.inspect(ctx, m, term, d.Get, "dump", unlessInitial)

@@ -219,7 +219,7 @@ def test_stock_servers_survive_their_primary(start, local_cluster):
     for _ in range(3):
         process, output = start(GUIDES / "stock_replica.py", "0", until=r"serving \S+\n")
         servers[re.search(r"PYRO:\S+", output)[0]] = process
-    local_cluster.run("replicate", "bank", "--mode", "primary", "--state", "get_state,set_state", *servers)
+    local_cluster.run("replicate", "bank", "--state", "get_state,set_state", *servers)
 
     with Pyro5.api.Proxy(f"PYRONAME:bank@{local_cluster.addresses[0]}") as bank:
         assert bank.deposit("joe", 100) == 100

@@ -146,7 +146,7 @@ def store_objects(r: Release) -> None:
     shutil.copytree(HERE / "tally", r.source / "tally")
     r.start(r.build("tally"), until="serving", times=2)
     r.start(sys.executable, str(HERE / "member.py"), until="serving")
-    r.run("replicate", "words", "--state", "words,set_words", "PYRO:words@./u:member.sock")
+    r.run("replicate", "words", "--mode", "active", "--state", "words,set_words", "PYRO:words@./u:member.sock")
     for name in "tally", "standby", "words":
         for word in WORDS:
             r.run("call", f"PYRONAME:{name}", "add", word)
