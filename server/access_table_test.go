@@ -158,6 +158,7 @@ func methodAccess(server python.URI) map[string]map[string]accessRow {
 			"state":      needs("register", "x").audited("x"),
 			"save":       needs("register", "x").audited("x"),
 			"skip":       needs("register", "x").audited("x"),
+			"rewrite":    needs("register", "x").audited("x"),
 			"join":       needs("register", "x", "PYRO:x@localhost:1", "lease", "token"),
 			"load":       needs("register", "x", []byte{}).audited("x discard_calls=false"),
 			"read_part":  needs("register", "x", []byte{}),

@@ -43,6 +43,7 @@ var auditedMethods = map[string]auditedMethod{
 	"Pyro.Replicator.state":      {target: "name"},
 	"Pyro.Replicator.save":       {target: "name"},
 	"Pyro.Replicator.skip":       {target: "name"},
+	"Pyro.Replicator.rewrite":    {target: "name"},
 	"Pyro.Replicator.load":       {target: "name", params: []string{"discard_calls"}},
 	"Pyro.Replicator.load_parts": {target: "name"},
 

@@ -37,9 +37,18 @@ func NewRequest(method string, args ...any) (*Request, error) {
 
 // NewRequestIn returns a call of a method that s encodes.  The server answers in the same format.
 func NewRequestIn(s python.Serializer, method string, args ...any) (*Request, error) {
-	payload, err := s.AppendRequest(nil, python.Request{Method: method, Args: args, Kwargs: map[string]any{}})
+	return encode(s, python.Request{Method: method, Args: args, Kwargs: map[string]any{}})
+}
+
+// NewKeywordRequest is like [NewRequest], for a call that has only keyword arguments.
+func NewKeywordRequest(method string, kwargs map[string]any) (*Request, error) {
+	return encode(python.Marshal{}, python.Request{Method: method, Kwargs: kwargs})
+}
+
+func encode(s python.Serializer, call python.Request) (*Request, error) {
+	payload, err := s.AppendRequest(nil, call)
 	if err != nil {
-		return nil, fmt.Errorf("pipeline: arguments of %s: %w", method, err)
+		return nil, fmt.Errorf("pipeline: arguments of %s: %w", call.Method, err)
 	}
 	m := wire.Message{Header: wire.Header{Type: wire.MsgInvoke, Serializer: s.ID()}, Payload: payload}
 	r, err := relay.Read(m, s, time.Time{})

@@ -10,6 +10,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Generic, TypeVar, cast, overload
 
+from Pyro5.errors import PyroError
+
 from ._client._cluster import Cluster
 from ._client._core import Client
 from ._codec._hints import Hint
@@ -181,6 +183,21 @@ class LocalReplica(Generic[T]):
             successor.close()  # It would otherwise keep the tables of the initial object read-only for ever.
         successor.load(b"".join(self._committed()))
         return cast(T, successor.loaded_object)
+
+    def rewrite(self) -> None:
+        """Store all entries of the tables in the form of today's classes, as `pyro-cluster replicate rewrite` does.
+
+        `docs/class-changes.md#rewrite-all-entries` says when that is needed.
+
+        Raises:
+            ValueError: The object has no table, an entry cannot be loaded or saved, or the replica is closed.
+        """
+        if self._is_closed:
+            raise ValueError("this replica is closed: rewrite its entries within the with block")
+        try:
+            self._leader.rewrite()
+        except PyroError as error:
+            raise ValueError(str(error)) from error
 
     def save(self, file: str | os.PathLike[str]) -> None:
         """Write the committed state to a new file, which `LocalReplica` and `pyro-cluster replicate load` can open.

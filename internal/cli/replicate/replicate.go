@@ -117,7 +117,7 @@ members are in sync.  To change the members later, run replicate again with the 
 				}
 			})
 		},
-	}, newEnd(e), newState(e), newLoad(e), newSave(e), newSkip(e), newResume(e))
+	}, newEnd(e), newState(e), newLoad(e), newSave(e), newSkip(e), newRewrite(e), newResume(e))
 	return cmd
 }
 
@@ -139,7 +139,7 @@ func defaultMode(e *env.Env, cmd *cobra.Command, name string) (conductor.Mode, e
 var contracts = map[string]expose.Contract{
 	"define": expose.Idempotent, "status": expose.ReadOnly, "list": expose.ReadOnly, "end": expose.Idempotent,
 	"suspend": expose.Idempotent, "resume": expose.Idempotent, "state": expose.Idempotent, "save": expose.Idempotent, "leave": expose.Idempotent,
-	"read_part": expose.ReadOnly,
+	"read_part": expose.ReadOnly, "rewrite": expose.Idempotent,
 }
 
 // call calls a method of any node.

@@ -61,6 +61,12 @@ func run(t *testing.T, status string, args ...string) (out string, asked [][]any
 			}
 			return answer(status)(ctx, args)
 		}},
+		{Name: "rewrite", Params: []expose.Param{name}, Func: func(ctx context.Context, args []any) (any, error) {
+			if args[0] == "nothing" {
+				return nil, python.NamingError.New("nothing is no replicated object")
+			}
+			return answer(map[string]any{"entries": 30, "left": 20 - 10*len(asked)})(ctx, args)
+		}},
 		{Name: "list", Func: answer([]string{"bank", "shop"})},
 		{Name: "end", Params: []expose.Param{name}, Func: answer(false)},
 	}}, expose.Options{}); err != nil {

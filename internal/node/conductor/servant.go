@@ -36,6 +36,8 @@ const BeginTimeout = 8 * time.Second
 //     read_part(name, cursor) returns a "part" and the next "cursor", which is empty at the end, or raises
 //     KeyError if the reader must start again.  write_part(name, part, upload) returns the upload for the next
 //     part, which is None at first, and load_parts(name, upload) is load.
+//   - rewrite(name) stores some more entries of the object's tables in the primary's form, and returns a
+//     [RewriteProgress].  The caller repeats it until none are left.
 //   - join(name, uri, lease, token), member(name, uri) and leave(name, uri) are for servers that join
 //     by themselves.  may_publish(name, token, topic) lets their calls publish to a topic.
 func (s *Service) Servant() *expose.Servant {
@@ -55,6 +57,7 @@ func (s *Service) Servant() *expose.Servant {
 		{Name: "read_part", Params: []expose.Param{name, {Name: "cursor"}}, Contract: expose.ReadOnly, Func: s.callReadPart},
 		{Name: "write_part", Params: []expose.Param{name, {Name: "part"}, {Name: "upload"}}, Func: s.callWritePart},
 		{Name: "load_parts", Params: []expose.Param{name, {Name: "upload"}}, Func: s.callLoadParts},
+		{Name: "rewrite", Params: []expose.Param{name}, Contract: expose.Idempotent, Func: s.callRewrite},
 		{Name: "join", Params: []expose.Param{name, uri, {Name: "lease"}, {Name: "token"}}, Contract: expose.Idempotent, Func: s.callJoin},
 		{Name: "member", Params: []expose.Param{name, uri}, Contract: expose.ReadOnly, Func: s.callMember},
 		{Name: "may_publish", Params: []expose.Param{name, {Name: "token"}, {Name: "topic"}, {Name: "delay", Optional: true, Default: 0.0}},

@@ -78,6 +78,14 @@ class LocalLeader:
         self._latest_delta = delta_id
         self.events += events
 
+    def rewrite(self) -> None:
+        """Rewrite all entries of the tables. Other calls may run between two batches."""
+        is_done = False
+        while not is_done:
+            with self.lock:
+                is_done = not self._replica.state.rewrite()["left"]
+                self.commit()
+
     def roll_back(self) -> None:
         self.load(b"".join(self.parts))
 

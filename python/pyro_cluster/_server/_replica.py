@@ -148,10 +148,12 @@ class Replica:
     def close(self) -> None:
         self.state.close()
 
-    def get_state(self, step: str | None = None, *args: Any) -> Any:
-        """Return the state or a delta, or run one of the steps in internal/node/conductor/chain_member.go."""
+    def get_state(self, step: str | None = None, *args: Any, rewrite: bool = False) -> Any:
+        """Return the state or a delta, or run a step of chain_member.go or rewrite.go in internal/node/conductor."""
         connection = current_context.client
         with self._locked():
+            if rewrite:
+                return self.state.rewrite()
             if step == "begin":
                 return self.outbox.begin(*args)
             if step == "next":

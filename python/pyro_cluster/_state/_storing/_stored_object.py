@@ -13,6 +13,7 @@ from ._mutable import MutableRecords
 from ._notes import Notes
 from ._table import AnyTable, Table, TableNumbers
 from ._table_entries import EntryCodec
+from ._table_rewrite import Batch, Rewrite
 from ._table_store import HEADER, Store
 from ._table_writeback import Writeback
 
@@ -88,6 +89,7 @@ class StoredObject:
     def _reset(self) -> None:
         self._store = Store()
         self._entries = EntryCodec(self._codec, self._store)
+        self._rewrite = Rewrite(self._store, self._entries)
         self._leader_has_snapshot = False  # whether the leader has a base for the next delta
 
     def notes(self) -> list[str]:
@@ -109,6 +111,17 @@ class StoredObject:
             if has_written:
                 self._end_wait_for_write()
             self._checks.check_class_attributes()
+
+    def rewrite(self) -> dict[str, int]:
+        """Rewrite the next entries of the tables, as a call that writes. Return the progress."""
+        self._loaded()
+        if not self._tables:
+            raise ValueError(f"{self._name} has no pc.Table, and needs no rewrite: each write saves all of its records")
+
+        def touch(batch: Batch) -> None:
+            self.call(lambda _: [self._tables[number][key] for number, key in batch], reads=False, atomic=True)
+
+        return self._rewrite.step(touch)
 
     def _end_wait_for_write(self) -> None:
         self._awaits_first_write, self._as_arrived = False, None

@@ -43,6 +43,7 @@ class Store:
 
     def __init__(self) -> None:
         self.mark = b""  # the committed state's mark; empty if it has none
+        self.transfers = 0  # counts the calls of apply, between which only this server's calls change the entries
         self._tables: dict[int, dict[Any, bytes]] = {}
         self._committed = _Delta(b"", {})
         self._sent: list[_Delta] = []  # the leader has them, and may have committed them
@@ -142,6 +143,7 @@ class Store:
         Yields the entries that arrive, with the number of their table.
         """
         self.mark = b""  # Without a mark, an interrupted transfer cannot apply its frames twice.
+        self.transfers += 1
         buffer = self._input
         buffer += data
         if not (self._has_header or self._committed.rest) and len(buffer) >= len(HEADER):
