@@ -19,7 +19,7 @@ with LocalReplica(Bank(), args.state) as replica:  # raises ValueError if this v
     bank.open_accounts({"rehearsal": Decimal(1)})
     bank.transfer("rehearsal", "rehearsal", Decimal(1))
     if args.rewrite:
-        bank.touch(0, bank.count())  # type: ignore[attr-defined]  # only the next version has it
+        replica.rewrite()
     replica.save(args.new_state)
 
     # Print all that must stay the same, in a form that is the same in every version.

@@ -89,9 +89,13 @@ def test_an_operator_corrects_a_record_with_the_command(bank_class, tmp_path):
         assert str(bank.balance("account-1")) == "72.50"
 
 
-@pytest.mark.parametrize(("page", "method"), [("tables.md", "page"), ("class-changes.md", "touch")])
+@pytest.mark.parametrize(("page", "method"), [("tables.md", "page"), ("class-changes.md", "convert")])
 def test_a_loop_over_a_table_misses_no_entry_during_deletions(bank_class, page, method):
     loaded = set()
+    if method == "convert":
+        names = {"AccountModel": types.SimpleNamespace}
+        exec("class Bank:" + fragment(page, "def convert").partition("class Bank:")[2], names)  # noqa: S102
+        bank_class = names["Bank"]
 
     class Accounts(dict):
         def __getitem__(self, name):
@@ -141,7 +145,7 @@ REHEARSALS = {
     "misspelt name": (
         RENAMED.replace("Decimal ", "int = 0 ").replace('["funds', '["fund'),
         ROLLBACK,
-        "> account-1 0.00",
+        "it does not set funds",
     ),
     "wrong way back": (
         RENAMED,
@@ -165,14 +169,15 @@ def test_the_rehearsal_passes_only_for_a_right_change(saved, tmp_path, renamed, 
 
 
 @pytest.mark.long
-def test_the_way_back_from_cents_works_after_a_rewrite(bank_class, tmp_path):
+@pytest.mark.parametrize("step", ["r.rewrite()", "r.proxy().open_accounts({})"])
+def test_the_way_back_from_cents_works(bank_class, tmp_path, step):
     with LocalReplica(bank_class()) as replica:
         replica.proxy().open_accounts({"ann": "72.50", "joe": "100.00"})
         replica.save(tmp_path / "euros")
     cents = write_version(tmp_path / "next", fragment("class-changes.md", "# was balance, in euros"), "cents")
     back = write_version(tmp_path / "rollback", fragment("class-changes.md", "# was cents"), "balance")
     rewrite = "from table_bank import *; from pyro_cluster.testing import *; r = LocalReplica(Bank(), '../euros')"
-    rewrite += "; r.proxy().touch(0, 2); r.save('../cents')"
+    rewrite += f"; {step}; r.save('../cents')"
     subprocess.run([sys.executable, "-c", rewrite], cwd=cents, check=True)
     values = subprocess.check_output([sys.executable, "rehearse.py", "../cents", "../back"], cwd=back, text=True)
     assert values.splitlines()[:2] == ["ann 72.50", "joe 100.00"]

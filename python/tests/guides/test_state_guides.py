@@ -103,7 +103,7 @@ def test_field_is_renamed_and_rolled_back(start, client, local_cluster, tmp_path
     refused.wait(BOUND)
 
     server = replace(server, rollback)
-    bank.touch(0, 10_000)
+    local_cluster.run(*fragment("class-changes.md", "replicate rewrite", language="sh").split()[1:])
     replace(server, GUIDES)
     assert [Decimal(bank.balance(name)) for name in ("ann", "joe", "sue")] == [70, 130, 100]
 

@@ -124,11 +124,18 @@ def _write(server, version, key):
     return server.dump()
 
 
+def _rewritten(state, version):
+    server = Server(version.source(), "table").load(state)
+    while server.state.rewrite()["left"]:
+        pass
+    return server.dump()
+
+
 def _take_over(state, version, mapping):
     try:
         return Server(version.source(), mapping).load(state)
     except ValueError as refusal:
-        assert "__setstate__" in str(refusal) or "touch all entries" in str(refusal), refusal
+        assert "__setstate__" in str(refusal) or "replicate rewrite" in str(refusal), refusal
         return None
 
 
@@ -145,6 +152,10 @@ def live_through(rng, version, states):
             assert not any(servers.values()), f"it is ready after: {where}"
         if change in ("add", "change a default"):
             assert all(servers.values()), f"it is refused after: {where}"
+        if servers["dict"] and not servers["table"] and change != "invent a value":
+            states["table"] = _rewritten(states["table"], version)
+            servers["table"] = _take_over(states["table"], new, "table")
+            assert servers["table"], f"it is refused after a rewrite and: {where}"
         if not all(servers.values()):
             continue
 

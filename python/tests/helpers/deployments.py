@@ -25,6 +25,12 @@ class Deployment:
         self.state.call(lambda shop: exec(statements, self._names, {"shop": shop}), False, True)  # noqa: S102
         return self.state.dump()
 
+    def rewrite(self) -> bytes:
+        """Rewrite all entries, and return the state after that."""
+        while self.state.rewrite()["left"]:
+            pass
+        return self.state.dump()
+
     def read(self, expression: str) -> Any:
         return self.state.call(lambda shop: eval(expression, self._names, {"shop": shop}), True)
 

@@ -14,10 +14,10 @@ def fragment(page, *parts, language="python"):
 
 
 def write_version(directory, account, field, *methods):
-    """Write table_bank.py with another class Account, the method touch and further ones, and rehearse.py beside it."""
+    """Write table_bank.py with another class Account and further methods, and rehearse.py beside it."""
     source = (GUIDES / "table_bank.py").read_text().replace(".balance", f".{field}")
     source = source.replace("@dataclass\nclass Account:\n    balance: Decimal\n", account)
-    added = "\n".join([fragment("class-changes.md", "def touch"), *methods])
+    added = "\n".join(methods)
     source = source.replace("    def transfer", added + "\n    def transfer")
     directory.mkdir()
     (directory / "table_bank.py").write_text(source)

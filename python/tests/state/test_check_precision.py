@@ -29,7 +29,7 @@ def spy(module, name):
     return mock.patch.object(module, name, wraps=getattr(module, name))
 
 
-def test_new_cache_with_a_default_does_not_spoil_the_examples():
+def test_new_cache_with_a_default_is_no_lost_default():
     source = ACCOUNT + "    total: int = field(default=0, init=False)\n" + setstate("state.pop('total', None)")
     state = Deployment(source, "table", Deployment(ACCOUNT, "table").write(ADD)).write()
     Deployment(source, "table", state)
@@ -133,14 +133,15 @@ def test_record_that_drops_an_attribute_excuses_no_other(mapping, credits, write
         Deployment(plain + setstate("state.pop('credit', None)"), mapping, state)
 
 
-def test_new_code_after_the_rollback_of_a_default_gets_a_note():
+def test_new_code_after_the_rollback_of_a_default_is_refused():
     first = ACCOUNT + setstate()
     state = Deployment(first, "table").write(ADD)
     for source in first + "    bonus: int = 7\n", first:
         state = Deployment(source, "table", state).write()
     assert not Deployment(first, "table", state).notes
     folding = ACCOUNT + setstate("state['value'] += state.pop('bonus', 0)")
-    assert "Account.bonus only as a default" in Deployment(folding, "table", state).notes
+    with pytest.raises(ValueError, match="Account.bonus only as a default"):
+        Deployment(folding, "table", state)
 
 
 @pytest.mark.parametrize("hook", ["", setstate("state['loads'] += 1")], ids=["stable", "unstable"])
@@ -154,7 +155,7 @@ def test_tolerated_class_hides_no_conversion_of_the_class_around_it(hook):
     state = deploy(converts.format(100), state).write()
     with other_checksums():
         deploy(converts.format(100), state)
-    with pytest.raises(ValueError, match="reads older entries"):
+    with pytest.raises(ValueError, match="still need the previous __setstate__ of Account"):
         deploy(converts.format(1), state)
 
 

@@ -276,9 +276,7 @@ def test_migration_can_be_dropped_once_all_records_have_had_it(mapping):
     converts = first + "    def __setstate__(self, state):\n        vars(self).update(state, qty=int(state['qty']))\n"
     server = upgraded(stored(first, mapping, [{"qty": "3"}, {"qty": "4"}]), mapping, converts)
     if mapping == "table":
-        assert field(upgraded(server.dump(), mapping, first), "qty") == "3"  # a rollback, before any entry was written
-        assert field(server, "qty") == 3
-        with pytest.raises(ValueError, match=r"reads older entries with Account otherwise .*\(3 becomes '3'\)"):
+        with pytest.raises(ValueError, match="previous __setstate__ of Account, which this version removes"):
             upgraded(server.dump(), mapping, first)
     assert field(upgraded(touch_all(server), mapping, first), "qty", key=1) == 4
 
@@ -436,7 +434,7 @@ def test_value_beside_a_lock_is_compared(mapping):
         upgraded(state, mapping, "FEE = 1" + PRICE_BESIDE_A_LOCK)
 
 
-def test_old_records_keep_their_value_when_a_constant_of_the_migration_changes(mapping):
+def test_rewritten_records_keep_their_value_when_a_constant_of_the_migration_changes(mapping):
     migrating = DATACLASS.format("owner") + (
         "    currency: str = ''\n"
         "    def __setstate__(self, state):\n"
@@ -445,11 +443,8 @@ def test_old_records_keep_their_value_when_a_constant_of_the_migration_changes(m
     state = stored(DATACLASS.format("owner"), mapping, [{}])
     euros, dollars = f"CURRENCY = 'EUR'\n{migrating}", f"CURRENCY = 'USD'\n{migrating}"
     assert field(upgraded(state, mapping, euros, euros), "currency") == "EUR"
-    if mapping == "dict":
-        assert field(upgraded(state, mapping, euros, dollars), "currency") == "EUR"
-    else:
-        with pytest.raises(ValueError, match="reads older entries with Account otherwise"):
-            upgraded(state, mapping, euros, dollars)
+    state = touch_all(upgraded(state, mapping, euros))
+    assert field(upgraded(state, mapping, dollars), "currency") == "EUR"
 
 
 def test_new_private_attribute_keeps_its_first_default(mapping):

@@ -106,8 +106,8 @@ def test_migration_of_a_library_value_must_stay():
     )
     state = with_library(PLAIN, "table", own=order).write("shop.accounts[0] = Order(Account(5))")
     state = with_library(PLAIN, "table", state, own=converts.format(30)).write()
-    with pytest.raises(ValueError, match="reads older entries"):
-        with_library(PLAIN, "table", state, own=converts.format(20))
+    with pytest.raises(ValueError, match="still need the previous __setstate__ of Order"):
+        with_library(PLAIN, "table", state, own=order)
 
 
 def test_mended_class_is_checked_again(mapping):
@@ -309,5 +309,5 @@ def test_new_code_with_the_fields_of_an_earlier_version_is_no_rollback():
     source = "@dataclass\nclass Account:\n    value: int\n" + FORGETS.replace("self.value = state['value']", "{}")
     first = source.format("vars(self).update(state)")
     state = Deployment(first + "    bonus: int = 7\n", "table", Deployment(first, "table").write(ADD)).write()
-    with pytest.raises(ValueError, match="reads older entries"):
+    with pytest.raises(ValueError, match="Account.bonus only as a default"):
         Deployment(source.format("self.value = state['value'] + state.get('bonus', 0)"), "table", state)

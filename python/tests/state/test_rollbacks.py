@@ -1,9 +1,11 @@
 """Going back to an earlier version of a class, or dropping a part of one, while records of the other version remain."""
 
+import contextlib
 import re
 
 import pytest
 from deployments import Deployment
+from object_lives import definitions_of_last_release, other_checksums
 from pyro_cluster._state._upgrading import _table_check
 
 
@@ -13,7 +15,7 @@ def mapping(request):
 
 
 ADD = "shop.accounts[0] = Account(value=5)"
-TOUCH = "list(shop.accounts.values())"
+NEEDS_REWRITE = "still need the previous __setstate__ of Account, which this version {}: first run .*replicate rewrite"
 
 
 def deploy(mapping, state, *sources):
@@ -65,14 +67,14 @@ def test_second_rename_of_a_list_field_works_once_the_entries_are_rewritten():
     state = Deployment(version("tags"), "table").write("shop.accounts[0] = Account(['red'])")
     state = deploy("table", state, version("labels", "tags"))
     third = version("topics", "tags", "labels")
-    with pytest.raises(ValueError, match="Account.labels only as a default.*touch all entries"):
+    with pytest.raises(ValueError, match=NEEDS_REWRITE.format("changes")):
         Deployment(third, "table", state)
 
-    state = Deployment(version("labels", "tags"), "table", state).write(TOUCH)
+    state = Deployment(version("labels", "tags"), "table", state).rewrite()
     assert Deployment(third, "table", state).read("shop.accounts[0].topics") == ["red"]
 
 
-def test_way_back_from_a_replaced_field_warns_of_its_default():
+def test_way_back_from_a_replaced_field_cannot_convert_its_default():
     def version(field, migration):
         hook = f"    def __setstate__(self, state):\n        {migration}\n        vars(self).update(state)\n"
         return f"@dataclass\nclass Account:\n    value: int = 0\n    {field}\n{hook}"
@@ -80,8 +82,8 @@ def test_way_back_from_a_replaced_field_warns_of_its_default():
     first = version("memo: str = ''", "pass")
     state = Deployment(first, "table").write("for key in 0, 1, 2: shop.accounts[key] = Account(key)")
     state = Deployment(version("rate: int = 2", "state.pop('memo', None)"), "table", state).write("")
-    server = Deployment(version("memo: str = ''", "state['value'] *= state.pop('rate', 1)"), "table", state)
-    assert "Account.rate only as a default" in server.notes
+    with pytest.raises(ValueError, match="Account.rate only as a default"):
+        Deployment(version("memo: str = ''", "state['value'] *= state.pop('rate', 1)"), "table", state)
 
 
 @pytest.mark.parametrize("name", ["value", "funds"], ids=["alone", "beside a rename"])
@@ -89,7 +91,6 @@ def test_way_back_cannot_convert_a_field_that_entries_have_only_as_a_default(nam
     moves = f"if 'value' in state: state[{name!r}] = state.pop('value')"
     with_rate = DATACLASS.format(name) + "    rate: int = 2\n" + setstate(moves)
     multiplies = f"state['value'] = state.pop({name!r}, state.get('value')) * state.pop('rate', 1)"
-    # The only example is the first entry, whose value of 0 hides the conversion.
     state = Deployment(DATACLASS.format("value"), "table").write("for key in 0, 1: shop.accounts[key] = Account(key)")
     state = deploy("table", state, with_rate)
     with pytest.raises(ValueError, match="only as a default"):
@@ -116,7 +117,7 @@ def test_rename_of_a_derived_field_cannot_drop_the_derivation(name):
         "for key in range(10): shop.accounts[key] = Account(key)"
     )
     state = deploy("table", state, derives)
-    with pytest.raises(ValueError, match="Account.blocked only as a default"):
+    with pytest.raises(ValueError, match=NEEDS_REWRITE.format("changes")):
         Deployment(renames, "table", state)
 
 
@@ -124,25 +125,25 @@ def test_refusal_after_a_rolled_back_field_names_remedies_that_work():
     first = DATACLASS.format("value")
     with_note, with_vip = first + "    note: str = ''\n", first + "    vip: bool = False\n"
     state = deploy("table", Deployment(first, "table").write(ADD), with_note, first)
-    remedies = "declares that field.*touch all entries.*rolled back, declare it again.*last resort.*Account.*tolerate"
+    remedies = "replicate rewrite.*declares that field.*rolled back, declare it again.*last resort.*Account.*tolerate"
     with pytest.raises(ValueError, match=remedies):
         Deployment(with_vip, "table", state)
 
     assert "last resort" not in Deployment(with_vip, "table", state, tolerate="[Account]").notes
-    state = Deployment(with_vip + "    note: str = ''\n", "table", state).write(TOUCH)
+    state = Deployment(with_vip + "    note: str = ''\n", "table", state).rewrite()
     assert Deployment(with_vip, "table", state).read("shop.accounts[0].value") == 5
 
 
-def test_refusal_of_entries_that_read_otherwise_names_tolerate_last():
-    first = DATACLASS.format("value")
-    converts = first + setstate("if type(state['value']) is set: state['value'] = sorted(state['value'], reverse={})")
-    state = Deployment(first, "table").write("shop.accounts[0] = Account({1, 2})")
-    state = deploy("table", state, converts.format(False))
-    with pytest.raises(ValueError, match="reads older entries.*last resort, name Account in .*tolerate.*wrong values$"):
-        Deployment(converts.format(True), "table", state)
+def test_tolerate_lets_a_faulty_migration_be_corrected():
+    converts = DATACLASS.format("cents") + setstate("if 'value' in state: state['cents'] = state.pop('value') * {}")
+    state = deploy("table", Deployment(DATACLASS.format("value"), "table").write(ADD), converts.format(10))
+    with pytest.raises(ValueError, match="which this version changes.*last resort, name Account in .*tolerate"):
+        Deployment(converts.format(100), "table", state)
 
-    state = Deployment(converts.format(True), "table", state, tolerate="[Account]").write(TOUCH)
-    assert not Deployment(converts.format(True), "table", state).notes
+    server = Deployment(converts.format(100), "table", state, tolerate="[Account]")
+    assert "accepted only because tolerate names it" in server.notes
+    server = Deployment(converts.format(100), "table", server.write())
+    assert (server.read("shop.accounts[0].cents"), server.notes) == (500, "")
 
 
 WALLET = """
@@ -283,36 +284,66 @@ def test_table_whose_keys_a_release_merges_already_is_served_with_a_note(monkeyp
     assert Deployment(WALLET + CURRENCY, "table", state).read("list(shop.accounts[0].values())") == [1000, 7]
 
 
-DROPPED = "has no __setstate__ for Account"
 FLAGGED = DATACLASS.format("value") + "    blocked: bool = False\n"
 DERIVES = setstate("state.setdefault('blocked', state['value'] >= 3)")
 FILL = "for key in range(6): shop.accounts[key] = Account(key)"
 
 
-def test_dropped_migration_gets_a_note_while_older_entries_remain(caplog):
+def test_migration_cannot_be_removed_while_older_entries_remain():
     state = deploy("table", Deployment(DATACLASS.format("value"), "table").write(FILL), FLAGGED + DERIVES)
-    server = Deployment(FLAGGED, "table", state)
-    assert DROPPED in server.notes
-    assert caplog.text.count(DROPPED) == 1
+    state = Deployment(FLAGGED + DERIVES, "table", state).write("for key in range(5): shop.accounts[key]")
+    with pytest.raises(ValueError, match=NEEDS_REWRITE.format("removes")):
+        Deployment(FLAGGED, "table", state)
 
-    state = server.write()
-    assert DROPPED in Deployment(FLAGGED, "table", state).notes
-
-    server = Deployment(FLAGGED + DERIVES, "table", state)
-    assert not server.notes
-    server = Deployment(FLAGGED, "table", server.write(TOUCH))
+    server = Deployment(FLAGGED, "table", Deployment(FLAGGED + DERIVES, "table", state).rewrite())
     assert server.read("sum(each.blocked for each in shop.accounts.values())") == 3
     assert not server.notes
 
 
-def test_dropped_migration_that_has_changed_no_field_gets_a_note():
+def test_migration_that_has_changed_no_field_cannot_be_removed_either():
     first = DATACLASS.format("value")
     marks = first + setstate("state.setdefault('mark', 1)")
     state = deploy("table", Deployment(first, "table").write(FILL), marks)
-    assert DROPPED in Deployment(first, "table", state).notes
+    with pytest.raises(ValueError, match=NEEDS_REWRITE.format("removes")):
+        Deployment(first, "table", state)
 
 
-def test_entries_that_were_written_with_the_migration_get_no_note(mapping):
+def test_migration_that_changes_no_entry_can_be_removed():
+    first = DATACLASS.format("value")
+    state = deploy("table", Deployment(first, "table").write(FILL), first + setstate())
+    assert not Deployment(first, "table", state).notes
+
+
+def test_original_version_comes_back_while_all_entries_have_its_fields():
+    first = renamed("dataclass", "value")
+    state = deploy("table", Deployment(first, "table").write(ADD), renamed("dataclass", "funds", "value"))
+    server = Deployment(first, "table", state)
+    assert (server.read("shop.accounts[0].value"), server.notes) == (5, "")
+
+
+def test_new_field_beside_an_unchanged_migration_needs_no_rewrite():
+    state = deploy("table", Deployment(DATACLASS.format("value"), "table").write(FILL), FLAGGED + DERIVES)
+    state = deploy("table", state, FLAGGED + "    limit: int = 7\n" + DERIVES)
+    server = Deployment(FLAGGED + "    limit: int = 7\n    memo: str = ''\n" + DERIVES, "table", state)
+    assert server.read("vars(shop.accounts[5])") == {"value": 5, "blocked": True, "limit": 7, "memo": ""}
+
+
+@pytest.mark.parametrize("release", [contextlib.nullcontext, definitions_of_last_release], ids=["today", "0.10"])
+def test_migration_is_unchanged_under_another_python(release):
+    second = FLAGGED + "    limit: int = 7\n" + DERIVES
+    with release():
+        state = deploy("table", Deployment(DATACLASS.format("value"), "table").write(FILL), second)
+    for python in 1, 2, 0:
+        with other_checksums(python):
+            server = Deployment(second, "table", state)
+            assert (server.read("shop.accounts[5].blocked"), server.notes) == (True, "")
+            state = server.write()
+
+    with other_checksums(), pytest.raises(ValueError, match=NEEDS_REWRITE.format("removes")):
+        Deployment(FLAGGED + "    limit: int = 7\n", "table", state)
+
+
+def test_entries_that_were_written_with_the_migration_do_not_need_it(mapping):
     state = Deployment(FLAGGED + DERIVES, mapping).write(FILL)
     state = deploy(mapping, state, FLAGGED + "    limit: int = 0\n" + DERIVES)
     assert not Deployment(FLAGGED + "    limit: int = 0\n", mapping, state).notes

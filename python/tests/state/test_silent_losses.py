@@ -133,7 +133,6 @@ ENTRY = "@dataclass\nclass Entry: ...\n"
 # What the old and the new version have besides the random default.
 ONE_WAY = {
     "property": ("    id = property(lambda self: 0)\n" + ENTRY, ENTRY),
-    "alias": (ENTRY, "@dataclass\nclass Item: ...\nEntry = Item"),
     "omitted attribute": (ENTRY + OMITTING.format("fee=self.fee"), ENTRY + OMITTING.format("")),
 }
 
@@ -146,6 +145,14 @@ def test_read_commits_no_change_that_harms_the_previous_version(change):
     server = Deployment(new + in_new, "table", state)
     assert not server.state.needs_commit
     assert RANDOM_NOTE in server.notes
+
+
+def test_read_commits_no_new_name_of_a_class_in_a_table():
+    old, new = versions("dataclass")
+    state = Deployment(old + ENTRY, "table").write("shop.owner, shop.accounts[0] = Account(), Entry()")
+    server = Deployment(new + "@dataclass\nclass Item: ...\nEntry = Item", "table", state)
+    assert server.state.needs_commit
+    assert Deployment(old + ENTRY, "table", server.state.dump()).read("shop.accounts[0] == Entry()")
 
 
 @pytest.mark.parametrize("cache", ["Summary()", "lambda: 0"])

@@ -12,31 +12,30 @@ class ClassHistory:
 
     def __init__(self, now: RecordClass) -> None:
         self._now = now
-        self.has_served = False
-        """Whether the state has been served with today's version of the class before."""
         self.has_served_in_release = False
-        """Stored data: whether release 0.4 has done so."""
+        """Stored data: whether release 0.4 has served the state with today's version of the class."""
         self.has_served_with_any_code = False
-        """Like ``has_served``, whatever the checksum was."""
+        """Whether the state has been served with today's version of the class before, whatever its checksum was."""
+        self.has_served_with_same_code = False
+        """Whether it has been served with today's loading code, whatever the fields were."""
         self.versions: list[Definition] = []
         """The definitions, in the order in which they have first appeared."""
         self._dropped: dict[int | None, set[str]] = {}  # by the checksum of the code that drops them
         self._positions: dict[str, int] = {}  # the order of the versions, by their repr
         self._first_with_field: dict[str, int] = {}
         self._layouts: set[frozenset[str]] = set()
-        self._last_with_migration: dict[int | None, int] = {}  # the position of a version, by the checksum of its code
         self._latest_code: int | None = None
 
     def add(self, written: Definition, is_from_release: bool) -> None:
         """Take note of the definition in the next schema."""
         now = self._now
         written = now.respell(written)
-        has_same_code = written.code is None or (written.kind, written.code) == (now.kind, now.definition.code)
-        if written.layout == now.layout and has_same_code:
-            self.has_served = True
-            self.has_served_in_release |= is_from_release
+        has_same_code = written.kind == now.kind and now.definition.has_same_code_as(written)
+        self.has_served_with_same_code |= has_same_code
+        has_served = written.layout == now.layout and (has_same_code or written.code is None)
+        self.has_served_in_release |= has_served and is_from_release
         has_same_form = (written.layout, written.kind, written.form) == (now.layout, now.kind, now.definition.form)
-        self.has_served_with_any_code |= has_same_form or self.has_served
+        self.has_served_with_any_code |= has_same_form or has_served
 
         if written not in self:
             self.versions.append(written)
@@ -45,8 +44,6 @@ class ClassHistory:
         for name in written.layout or ():
             self._first_with_field.setdefault(name, position)
 
-        if written.has_own_setstate:
-            self._last_with_migration[written.code] = position
         if written.code is not None:
             self._latest_code = written.code
         self._dropped.setdefault(written.code, set()).update(written.dropped or ())
@@ -72,11 +69,6 @@ class ClassHistory:
         """Report whether each version with a new field has added no more fields to the ``old`` ones than it lacks."""
         layouts = [layout for layout in self._layouts if field in layout]
         return bool(layouts) and all(len(layout) <= len(old) for layout in layouts)
-
-    def has_migration_since(self, written: Definition) -> bool:
-        """Report whether a version after this one has had another ``__setstate__``."""
-        position = self._position(written)
-        return any(last > position for code, last in self._last_with_migration.items() if code != written.code)
 
     def _position(self, written: Definition) -> int:
         return self._positions.get(repr(self._now.respell(written)), len(self._positions))

@@ -520,14 +520,17 @@ def _checksum(cls: type, hooks: list[types.FunctionType]) -> int:
 
 
 def _own_checksum(cls: type, hooks: list[types.FunctionType]) -> int:
-    """Like ``_checksum``, without other installed packages and docstrings, but with operators and nested code."""
+    """Like ``_checksum``, without other installed packages and docstrings.
+
+    It also covers operators, nested code, and the functions in a list of migrations.
+    """
 
     def is_own(function: types.FunctionType) -> bool:
         package = (function.__module__ or "").partition(".")[0]
         is_of_class = function in hooks or package == cls.__module__.partition(".")[0]
         return package != "pyro_cluster" and (is_of_class or not is_installed(function.__code__.co_filename))
 
-    functions = _with_helpers(cls, list(filter(is_own, hooks)), is_own)
+    functions = _with_helpers(cls, list(filter(is_own, hooks)), is_own, in_lists=True)
     words = [_words(_written_code(function), function.__doc__) for function in functions]
     return zlib.crc32(" ".join(words).encode(errors="replace"))
 
@@ -548,19 +551,24 @@ def _words(constant: object, docstring: str | None = None) -> str:
 
 
 def _with_helpers(
-    cls: type, hooks: list[types.FunctionType], counts: Callable[[types.FunctionType], bool] = bool
+    cls: type,
+    hooks: list[types.FunctionType],
+    counts: Callable[[types.FunctionType], bool] = bool,
+    in_lists: bool = False,
 ) -> list[types.FunctionType]:
     functions = list(hooks)
     for function in functions:  # the list grows meanwhile
         if len(functions) < _MAX_HELPERS:
-            functions += (callee for callee in _callees(cls, function) if callee not in functions and counts(callee))
+            callees = _callees(cls, function, in_lists)
+            functions += (callee for callee in callees if callee not in functions and counts(callee))
     return functions
 
 
-def _callees(cls: type, function: types.FunctionType) -> Iterator[types.FunctionType]:
+def _callees(cls: type, function: types.FunctionType, in_lists: bool) -> Iterator[types.FunctionType]:
     """Yield the application's functions that a function names.
 
-    The search covers its class, its globals, and the modules and classes that it names in those.
+    The search covers its class, its globals, and the modules and classes that it names in those. With ``in_lists`` it
+    also covers lists and tuples, but no dict, which may be a cache that differs between processes.
     """
     names = _written_code(function).co_names
     scopes: list[Mapping[str, Any]] = [function.__globals__, *map(vars, cls.__mro__)]
@@ -570,6 +578,8 @@ def _callees(cls: type, function: types.FunctionType) -> Iterator[types.Function
             found = getattr(found, "__func__", found) if isinstance(found, staticmethod | classmethod) else found
             if isinstance(found, types.FunctionType) and not _is_library(found.__module__):
                 yield found
+            elif in_lists and type(found) in (list, tuple):
+                yield from (each for each in found if inspect.isfunction(each) and not _is_library(each.__module__))
             elif isinstance(found, types.ModuleType | type) and id(found) not in searched:
                 searched.add(id(found))
                 if not _is_library(found.__module__ if isinstance(found, type) else found.__name__):

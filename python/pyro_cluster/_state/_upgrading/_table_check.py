@@ -15,11 +15,10 @@ from .._storing._table_schemas import PREFIX_BYTES, SCHEMAS
 from .._storing._table_store import Store
 from ._application import Application
 from ._classes import held_values
-from ._comparison import declared_difference
 from ._merged_keys import Merge, find_merges
 from ._stored import stored_records, stored_tables
-from ._table_examples import Examples
-from ._table_reader import EntryCopier, EntryReader, is_constant, varying_default
+from ._table_migrations import Migrations
+from ._table_reader import EntryCopier, EntryReader, Pins, is_constant, varying_default
 from ._table_schemas import Schema
 from ._upgrade import Change
 
@@ -37,8 +36,9 @@ class EntryCheck:
         self._schemas, self._refusals = reader.schemas, application.refusals
         self._arrived: set[bytes] = set()  # schema prefixes of the entries received since the last check
         self._unchecked: dict[int, dict[Any, bytes]] = {}  # the entries received since then, by table and key
-        self._pins: dict[tuple[bytes, Name], dict[str, bytes]] = {}  # the pinned defaults, by schema prefix and class
-        self._examples = Examples(application, entries, reader, store)
+        self._pins: Pins = {}
+        self._migrations = Migrations(application, entries, reader, store)
+        self._changes_entries: dict[bytes, bool] = {}  # by the prefixes of the checked entries
         self._sampled: set[Schema] = set()
         self._searched: set[Schema] = set()  # One entry of each was searched for dropped attributes.
         self._excused: dict[Schema, list[type]] = {}
@@ -50,17 +50,17 @@ class EntryCheck:
             self._unchecked.setdefault(table, {}).update(entries)
 
     def check(self) -> None:
-        """Raise unless this version can load the entries. Then add its defaults and examples to the open delta."""
+        """Raise unless this version can take over the entries. Then record that, and its defaults, in the open delta."""
         self._name_struct_fields()
+        self._pins = self._reader.pinned_defaults()
+        self._migrations.check(self._pins, self._arrived, lambda: set(map(_prefix_of, self._all_entries())))
         self._check_arrivals()
-        self._examples.check(self._all_entries)
         self._reader.pin_defaults()
-        self._examples.record()
+        self._migrations.record(self._changes_entries)
 
     def _check_arrivals(self) -> None:
         """Load the entries that have arrived, as far as they still exist."""
         self._forget_deleted()
-        self._pins = self._reader.pinned_defaults()
         try:
             self._check(stored for entries in self._unchecked.values() for stored in entries.values())
         except Exception as error:
@@ -110,8 +110,8 @@ class EntryCheck:
             if prefix not in due:
                 continue
             if prefix not in left:
-                self._refuse_lost_defaults(prefix, schemas[prefix])
-                self._note_dropped_migrations(prefix, schemas[prefix])
+                self._refuse_varying_defaults(schemas[prefix])
+                self._changes_entries.setdefault(prefix, False)
                 left[prefix] = _SAMPLE if self._sample_suffices(prefix, schemas[prefix]) else math.inf
             self._check_entry(stored, schemas[prefix])
             left[prefix] -= 1
@@ -141,7 +141,8 @@ class EntryCheck:
             self._application.note_dropped(pickled, schema.unpickle(pickled))
         if schema.suspects:
             self._check_stable(stored, schema, value, upgraded)
-        self._examples.offer(stored, upgraded)
+        if schema.upgrade.changes:
+            self._changes_entries[stored[:PREFIX_BYTES]] = True
 
     def _decode_and_check_keys(self, stored: bytes, schema: Schema) -> object:
         """Load an entry, and refuse a version that would merge keys within it."""
@@ -163,10 +164,10 @@ class EntryCheck:
 
     def _is_merged_already(self, prefix: bytes, cls: type) -> bool:
         """Report whether the previous version has served the entries of a schema with no more fields of a class."""
-        previous = self._examples.previous_reader(prefix)
+        previous = self._migrations.reader_of(prefix)
         if previous is None:
             return False
-        changes = previous.upgrade.changes.values()
+        changes = previous.schema.upgrade.changes.values()
         return not any(change.now.cls is cls and change.lost_fields for change in changes)
 
     def _note_kept(self, saved: Pickle, schema: Schema) -> None:
@@ -205,74 +206,19 @@ class EntryCheck:
         if now.kind == "enum":
             return True
 
-        gained = set(now.layout) - set(written.layout) - self._pinned(prefix, change.name).keys()
+        gained = set(now.layout) - set(written.layout) - self._pins.get((prefix, change.name), {}).keys()
         if not now.fields:
             return all(hasattr(now.cls, name) for name in gained)
         defaults = now.new_defaults(written.layout)
         return all(name in defaults and is_constant(defaults[name]) for name in gained)
 
-    def _pinned(self, prefix: bytes, name: Name) -> dict[str, bytes]:
-        return self._pins.get((prefix, name), {})
-
-    def _refuse_lost_defaults(self, prefix: bytes, schema: Schema) -> None:
-        """Refuse a version that would lose a pinned default, which ``__setstate__`` and constructors never see."""
+    def _refuse_varying_defaults(self, schema: Schema) -> None:
+        """Check the new defaults that a constructor applies, since they cannot be pinned."""
         for name, now in schema.classes.items():
-            old = schema.written[name].layout or now.layout
-            pinned, defaults = self._pinned(prefix, name), now.new_defaults(old)
-
             if now.is_positional:
-                for field, default in defaults.items():
+                for field, default in now.new_defaults(schema.written[name].layout or now.layout).items():
                     if not is_constant(default):
                         self._refusals.refuse(now.cls, varying_default(name, field))
-
-            # A version that has served before is a rollback. Any other may have moved the field.
-            # If only its checksum is new, it may also be that version under another Python.
-            has_other_fields = bool(set(now.layout) - set(old) - pinned.keys())
-            history = self._schemas.history(now)
-            may_have_moved = (has_other_fields or now.migrates) and not history.has_served
-            has_fields_of_entries = set(now.layout) == set(old)
-            for field, stored in pinned.items():
-                # A rename pins the default of the new name, although its migration gives each entry a value.
-                # But a field that has replaced another looks the same, so the way back still gets the warning.
-                may_undo_rename = has_fields_of_entries and history.came_with_renames_only(field, old)
-                if field not in now.layout and field not in now.private_defaults:
-                    is_lost = may_have_moved and not history.has_served_with_any_code and not may_undo_rename
-                    if may_have_moved and not is_lost:
-                        self._refusals.warn(
-                            f"older entries have {now.name}.{field} only as a default, which __setstate__ never sees: "
-                            "if this version converts that field, first let one that declares it touch all entries"
-                        )
-                elif now.is_positional:
-                    is_lost = field not in defaults or _differ(self._reader.decode(stored), defaults[field]())
-                else:
-                    is_lost = False
-                if is_lost:
-                    error = UnpicklingError(
-                        f"older entries have {now.name}.{field} only as a default, which this version would lose: "
-                        "first run a version that declares that field as before, and let a method of it, not a "
-                        "read_only one, touch all entries. If the field was rolled back, declare it again for that"
-                        + self._refusals.last_resort([now.cls])
-                    )
-                    self._refusals.refuse(now.cls, error)
-
-    def _note_dropped_migrations(self, prefix: bytes, schema: Schema) -> None:
-        """Warn if entries may still need a migration. A refusal would also stop a version that drops a needless one."""
-        previous = self._examples.previous_reader(prefix)
-        for name, now in schema.classes.items():
-            if now.migrates or self._refusals.is_internal(now.cls):
-                continue
-            written = schema.written[name]
-            if name in schema.upgrade.changes:
-                has_dropped = self._schemas.history(now).has_migration_since(written)
-            else:
-                # These entries may also be younger than each migration, so only the previous version counts.
-                has_dropped = previous is not None and previous.written.get(name, written).has_own_setstate
-            if has_dropped:
-                self._refusals.warn(
-                    f"this version has no __setstate__ for {now.name}, but entries remain that an earlier one has "
-                    "migrated at each load, so they may have other values now: unless this is a rollback, restore the "
-                    "migration, and let a method, not a read_only one, touch all entries before you remove it"
-                )
 
     def _name_struct_fields(self) -> None:
         """Add the names of a Struct's fields to the schemas that lack them.
@@ -303,8 +249,3 @@ class EntryCheck:
                 if any(each.class_name == name and len(each.keywords or each.arguments) == fields for each in records):
                     return True
         return False
-
-
-def _differ(one: object, other: object) -> bool:
-    """Compare two defaults. Equality alone would not do, since a NaN does not even equal itself."""
-    return declared_difference(one, other) is not None and one != other

@@ -21,6 +21,9 @@ from ._table_schemas import Schemas
 
 DEFAULTS = -1
 
+Pins = dict[tuple[bytes, Name], dict[str, bytes]]
+"""The stored defaults by schema prefix and class, and then by field."""
+
 
 class EntryReader:
     """Reads the entries of one store."""
@@ -28,6 +31,7 @@ class EntryReader:
     def __init__(self, application: Application, entries: EntryCodec, store: Store) -> None:
         self._application, self._entries, self._store = application, entries, store
         self.schemas = Schemas(application, entries.schemas)
+        self._used: set[tuple[bytes, Name, str]] = set()  # the defaults that checked entries have got
 
     def decode(self, stored: bytes, checking: bool = False, unpickle: Callable[[bytes], Loaded] | None = None) -> Any:
         """Load an entry. With ``checking``, refuse a default that would differ at the next load.
@@ -40,6 +44,8 @@ class EntryReader:
             return Loaded(pickled, schema.resolve).value
 
         def choose(name: Name, field: str, default: Callable[[], object]) -> object:
+            if checking:
+                self._used.add((prefix, name, field))
             pinned = self._store.read(DEFAULTS)
             if (prefix, name, field) in pinned:
                 return self.decode(pinned[prefix, name, field], checking)
@@ -51,25 +57,30 @@ class EntryReader:
         self._application.undeclared |= schema.upgrade.undeclared
         return value
 
-    def pinned_defaults(self) -> dict[tuple[bytes, Name], dict[str, bytes]]:
-        """Return the stored defaults by schema prefix and class, and then by field."""
+    def pinned_defaults(self) -> Pins:
         table = self._store.read(DEFAULTS)
-        pinned: dict[tuple[bytes, Name], dict[str, bytes]] = {}
+        pinned: Pins = {}
         for key in table:
             match key:
-                case prefix, name, field:  # The keys of examples have two parts.
+                case prefix, name, field:  # The keys of readers have two parts.
                     pinned.setdefault((prefix, name), {})[field] = table[key]
         return pinned
 
     def pin_defaults(self) -> None:
-        """Add to the open delta the defaults of the fields that stored schemas lack."""
+        """Add to the open delta the defaults of the fields that stored schemas lack, once all entries are checked."""
         self.schemas.record_versions()
         for prefix, schema in self.schemas.all().items():
             for name, change in schema.upgrade.changes.items():
                 old = change.written.layout
                 gained = change.now.new_defaults(change.now.layout if old is None else old)
+                # A migration may give each entry a value. It is tried on all of them, so that is known.
+                is_known = change.now.migrates and change.now.cls in schema.suspects and not change.now.is_positional
                 for field, default in (gained | change.now.new_private_defaults(change.written)).items():
-                    self._pin((prefix, name, field), default)
+                    key = prefix, name, field
+                    if key in self._used or not is_known:
+                        self._pin(key, default)
+                    elif key in self._store.read(DEFAULTS):
+                        del self._store.edit(DEFAULTS)[key]
 
     def _pin(self, key: tuple[bytes, Name, str], default: Callable[[], object]) -> None:
         store = self._store
