@@ -12,6 +12,7 @@ import pathlib
 import subprocess
 import sys
 import tempfile
+import typing
 import uuid
 from typing import Any
 
@@ -51,6 +52,15 @@ class Cached:
         self.values = [float(value) for value in state["values"]]
 
 
+@dataclasses.dataclass
+class Hinted:
+    """Has hints that the Pythons represent in different ways."""
+
+    empty: typing.Tuple[()] = ()  # noqa: UP006
+    anything: Any = 1
+    path: "pathlib.PurePath | None" = None
+
+
 class Bank(saved_states.Bank):
     """Changes at each load, and drops a cache. Its comprehension has another checksum from Python 3.12 on."""
 
@@ -66,7 +76,7 @@ class Bank(saved_states.Bank):
 def values() -> list[Any]:
     records = [saved_states.accounts(kind)["zoë"] for kind in saved_states.KINDS]
     containers = [History([1], 5), Groups(list, a=[1]), Ordered(a=1)]
-    return [*records, *containers, Money("1.50"), Day(2026, 1, 2), Location("/a/b"), Cached([1.0])]
+    return [*records, *containers, Money("1.50"), Day(2026, 1, 2), Location("/a/b"), Cached([1.0]), Hinted()]
 
 
 def comparable(value: Any) -> tuple[type, Any]:

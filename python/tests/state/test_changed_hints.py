@@ -128,6 +128,13 @@ def test_each_kind_of_class_is_checked(mapping, kind):
         Deployment(source.replace("number: object", "number: str"), mapping, state)
 
 
+def test_method_does_not_hide_the_type_of_its_name(mapping):
+    method = "    def list(self): ...\n"
+    state = Deployment(account("'list[int]'", method), mapping).write("shop.accounts[0] = Account([1])")
+    with pytest.raises(ValueError, match="hint of Account.value"):
+        Deployment(account("'list[str]'", method), mapping, state)
+
+
 def test_migration_must_give_the_new_type(mapping):
     state = stored("str", "'open'", mapping)
     with pytest.raises(ValueError, match="from str to Status, which the stored b'open' does not fit"):

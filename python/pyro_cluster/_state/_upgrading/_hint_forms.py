@@ -8,6 +8,7 @@ an equals sign, or a list of a container's name and the forms of its arguments. 
 from __future__ import annotations
 
 import ast
+import builtins
 import collections.abc
 import contextlib
 import enum
@@ -86,8 +87,8 @@ class _Reader:
     def evaluate(self, hint: object, owner: type) -> Form:
         holder = type("holder", (), {"__annotations__": {"value": hint}})
         try:
-            # A name of the module comes first, so that the default of a field "date" does not hide that class.
-            names = {owner.__name__: owner, **vars(owner), **vars(sys.modules[owner.__module__])}
+            # The class's own names count last, so that a field "date" or a method "list" does not hide that type.
+            names = {owner.__name__: owner, **vars(owner), **vars(builtins), **vars(sys.modules[owner.__module__])}
             return self._form(typing.get_type_hints(holder, names, {})["value"])
         except Exception:  # noqa: BLE001 - a name may be imported only for type checkers
             return [UNKNOWN]
@@ -122,7 +123,8 @@ class _Reader:
 
         if origin is Table:  # A method converts between the two only after the new hint has been deployed.
             origin = dict
-        if origin.__module__ in _CONTAINER_MODULES and arguments and issubclass(origin, collections.abc.Iterable):
+        has_arguments = arguments not in ((), ((),))  # Python 3.10 gives the latter for Tuple[()].
+        if origin.__module__ in _CONTAINER_MODULES and has_arguments and issubclass(origin, collections.abc.Iterable):
             return [[origin.__qualname__, *([] if each is ... else self._form(each) for each in arguments)]]
         generic = getattr(origin, "__pydantic_generic_metadata__", {}).get("origin")
         return [(generic or origin).__qualname__, *_PROMOTED.get(origin, ())]
