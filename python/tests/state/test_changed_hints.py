@@ -135,6 +135,13 @@ def test_method_does_not_hide_the_type_of_its_name(mapping):
         Deployment(account("'list[str]'", method), mapping, state)
 
 
+def test_default_of_none_fits_its_hint(mapping):
+    state = stored("int | None = None", "", mapping)
+    assert Deployment(account("int = None"), mapping, state).read("shop.accounts[0].value") is None
+    with pytest.raises(ValueError, match="the stored None does not fit"):
+        Deployment(account("int = 0"), mapping, state)
+
+
 def test_migration_must_give_the_new_type(mapping):
     state = stored("str", "'open'", mapping)
     with pytest.raises(ValueError, match="from str to Status, which the stored b'open' does not fit"):

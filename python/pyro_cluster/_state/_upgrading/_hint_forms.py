@@ -17,7 +17,7 @@ import json
 import sys
 import types
 import typing
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Any, get_args, get_origin
 
 from ..._codec._shapes._generics import alias_value, is_alias
@@ -42,11 +42,26 @@ def hint_forms(cls: type) -> dict[str, Form]:
         if base.__module__.partition(".")[0] not in _NOT_OF_APPLICATION:
             for name, hint in _annotations(base).items():
                 forms[name] = _Reader(cls).evaluate(hint, base)
-    return {name: form for name, form in sorted(forms.items()) if form != [UNKNOWN]}
+    forms = {name: form for name, form in sorted(forms.items()) if form != [UNKNOWN]}
+    for name in forms.keys() & _none_by_default(cls):  # Correcting ``x: int = None`` must not prevent a rollback.
+        forms[name] = _in_order([*forms[name], "NoneType"])
+    return forms
 
 
 def literal(value: object) -> str:
     return f"={type(value).__qualname__}.{value.name}" if isinstance(value, enum.Enum) else f"={value!r}"
+
+
+def _in_order(alternatives: Iterable[Any]) -> Form:
+    by_text = {json.dumps(each): each for each in alternatives}
+    return [by_text[text] for text in sorted(by_text)]
+
+
+def _none_by_default(cls: type) -> set[str]:
+    try:
+        return {name for name, each in inspect.signature(cls).parameters.items() if each.default is None}
+    except Exception:  # noqa: BLE001 - not every class has a signature, and its hints may not evaluate
+        return set()
 
 
 def _annotations(cls: type) -> dict[str, Any]:
@@ -94,8 +109,7 @@ class _Reader:
             return [UNKNOWN]
 
     def _form(self, hint: Any) -> Form:
-        alternatives = {json.dumps(each): each for each in self._alternatives(hint)}
-        return [alternatives[text] for text in sorted(alternatives)]
+        return _in_order(self._alternatives(hint))
 
     def _alternatives(self, hint: Any) -> list[Any]:
         origin, arguments = get_origin(hint) or hint, get_args(hint)
