@@ -178,6 +178,36 @@ def test_latest_release_loads_a_state_that_records_dropped_attributes(mapping):
     assert Server(DROPS_A_CACHE, mapping).load(state).call(lambda shop: shop.accounts["ann"].balance) == 101
 
 
+HINTED = "@dataclass\nclass Account:\n    balance: int\n"
+LONGER_HINTED = HINTED + "    limit: int = 0\n"
+
+
+@pytest.mark.releases
+@pytest.mark.parametrize("mapping", ["dict", "table"])
+def test_hints_are_checked_again_after_the_latest_release_has_written(mapping):
+    state = in_release(LAST, deposit, HINTED, mapping, state_with_one_record(HINTED, mapping))
+    state = deposit(HINTED, mapping, state)
+    with pytest.raises(ValueError, match="from int to str, which the stored 102 does not fit"):
+        Server(HINTED.replace("int", "str"), mapping).load(state)
+
+
+def state_with_a_limit():
+    server = Server(LONGER_HINTED, "table")
+    server.call(lambda shop: shop.accounts.update(ann=new_record(100, 7)))
+    return server.dump()
+
+
+def balance_and_limit(state):
+    return Server(LONGER_HINTED, "table").load(state).call(lambda shop: vars(shop.accounts["ann"]))
+
+
+@pytest.mark.releases
+def test_replaced_entry_keeps_a_field_for_the_latest_release():
+    server = Server(HINTED, "table").load(in_release(LAST, state_with_a_limit))
+    server.call(lambda shop: shop.accounts.update(ann=new_record(shop.accounts["ann"].balance + 1)))
+    assert in_release(LAST, balance_and_limit, server.dump()) == {"balance": 101, "limit": 7}
+
+
 if __name__ == "__main__":
     name, args = pickle.load(sys.stdin.buffer)
     pickle.dump(globals()[name](*args), sys.stdout.buffer)
