@@ -520,6 +520,7 @@ class Cluster:
             NotExecuted: The event was not published, because the nodes are unreachable, are overloaded, or have no
                 room for it. With full disks or too many waiting jobs, the error is also a `ValueError`.
             OutcomeUnknown: The event may have been published. With an `id`, it is safe to publish it again.
+            RuntimeError: This runs in a call of a replicated object, which must use `current_call().publish`.
 
         Example:
             ```python

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 from Pyro5.callcontext import current_context
 
 from .._codec._notes import Notes
+from .._services._publish import CHECK_PUBLISH
 from ._outbox import CallEvents
 from ._stats import UNKNOWN
 
@@ -190,6 +191,7 @@ def _forget_call() -> None:
     """Keep a process that a method has forked, such as the worker of a pool, from acting as that method's caller."""
     if (call := CURRENT.get(None)) is not None:
         _forked_from.add(call)
+        CHECK_PUBLISH.set(None)
         type(current_context).__init__(current_context)
 
 

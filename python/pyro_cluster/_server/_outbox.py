@@ -9,7 +9,7 @@ import threading
 from collections.abc import Callable, Iterable
 from typing import NamedTuple, TypeAlias
 
-from .._services._publish import check_delay, encode_event
+from .._services._publish import CHECK_PUBLISH, check_delay, encode_event
 
 _MAX_DATA_BYTES = (1 << 20) + (1 << 10) + 1  # as in a durable topic, with the id of the serializer
 _MAX_OUTBOX_MIB = 40  # Only error texts use this. The real limit is maxOutboxBytes in internal/node/conductor/outbox.go
@@ -54,7 +54,10 @@ class Outbox:
 
 
 class CallEvents:
-    """The events of one call, which join those of its batch unless the call is rolled back."""
+    """The events of one call, which join those of its batch unless the call is rolled back.
+
+    Create it in the context of the call. There it refuses ``cluster.publish`` until it is closed.
+    """
 
     __slots__ = ("_bytes", "_events", "_is_open", "_offer", "_outbox", "_reads")
 
@@ -63,6 +66,15 @@ class CallEvents:
         self._events: list[Event] = []
         self._bytes = 0
         self._is_open = True
+        CHECK_PUBLISH.set(self._refuse_direct_publish)
+
+    def _refuse_direct_publish(self) -> None:
+        if self._is_open:
+            where = ", in a method that is not read-only" if self._reads else ""
+            raise RuntimeError(
+                f"cluster.publish would send its event at once, although this call of {self._outbox.name} may be "
+                f"rolled back or run again: use pc.current_call().publish{where}"
+            )
 
     def publish(self, topic: str, data: object, id: str, key: str, hint: object, delay: float | None) -> None:
         outbox = self._outbox

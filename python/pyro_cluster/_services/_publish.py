@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import contextvars
 import math
 import os
 import time
@@ -33,6 +34,9 @@ _MAX_IN_FLIGHT = 16
 _ATTEMPT_TIMEOUT = 6.0  # a node waits up to 5 s for a quorum, or for a subscriber with the policy "block"
 _ATTEMPT_SHARE = 0.6  # The share of the timeout that one attempt gets. In the rest, another node can confirm the event.
 _MAX_DELAY = 3650 * 86400.0
+
+CHECK_PUBLISH = contextvars.ContextVar[Callable[[], None] | None]("pyro_cluster.check_publish", default=None)
+"""Set by a call of a replicated object. The function raises while that call runs."""
 
 
 def check_delay(delay: float) -> float:
@@ -113,6 +117,8 @@ class Publisher:
 
     async def publish(self, topic: str, data: object, id: str, key: str, hint: object, delay: float | None) -> bool:
         """Store an event, and report whether it was new."""
+        if check := CHECK_PUBLISH.get():
+            check()
         notice_fork()
         codec, message = encode_event(topic, data, id, key, hint)
         topic = str.__str__(topic)  # The member of a (str, Enum) stands for its value.
