@@ -18,6 +18,7 @@ from .._settings._zone import check_zone
 from .._state._replica_state import MAX_TABLE_BYTES
 from .._state._storing._allowlist import Allowed
 from . import _variables
+from ._turns import is_multiplex
 
 _MAX_WEIGHT = 1_000_000  # The nodes refuse a higher one.
 
@@ -69,6 +70,7 @@ class Options:
             self._refuse_those_for_groups()
         else:
             self._refuse_those_for_replicas()
+            self._follow_server_type()
 
     @property
     def is_client_cert_optional(self) -> bool:
@@ -98,6 +100,17 @@ class Options:
     def _choose_http_port(self) -> None:
         if self.http_port is None:
             object.__setattr__(self, "http_port", _variables.http_port())
+
+    def _follow_server_type(self) -> None:
+        if not is_multiplex():
+            return
+        if self.max_concurrency not in (None, 1) or self.max_concurrency_of:
+            option = "max_concurrency_of" if self.max_concurrency_of else f"max_concurrency={self.max_concurrency}"
+            raise ValueError(
+                f"{option} runs calls concurrently, and PYRO_SERVERTYPE=multiplex asks for one at a time: "
+                "remove one of the two"
+            )
+        object.__setattr__(self, "max_concurrency", 1)
 
     def _check_types(self) -> None:
         is_for_servers = isinstance(self.tls, ssl.SSLContext) and self.tls.protocol != ssl.PROTOCOL_TLS_CLIENT

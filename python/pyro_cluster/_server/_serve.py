@@ -5,14 +5,11 @@ from __future__ import annotations
 import contextlib
 import contextvars
 import logging
-import os
 import ssl
 import threading
 import time
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Literal
-
-import Pyro5
 
 from .._client import _aio_cluster
 from .._client._cluster import Cluster
@@ -46,6 +43,8 @@ from ._runner import Runner
 from ._shutdown import Shutdown
 from ._signals import run_until_signal
 from ._tls import choose_tls
+from ._turns import Turns, is_multiplex
+from ._unsaved_tables import refuse_tables
 
 log = logging.getLogger("pyro_cluster.serve")
 
@@ -130,7 +129,8 @@ def serve(
         max_concurrency: The number of calls that run at a time. Further calls go to other members or wait, and are
             refused if they would miss their deadline. It does not cover streams: the body of a generator runs beside
             other calls, even with a limit of 1. To limit streams, use `max_concurrency_of`. By default there is no
-            limit. This excludes `replicated`.
+            limit. With `PYRO_SERVERTYPE=multiplex` it is 1, and also covers each step of a stream. This excludes
+            `replicated`.
         max_connections: The number of open connections, beyond which a new one replaces the one that has been idle
             longest. The default is 10,000.
         max_request_bytes: The size in bytes above which a request is refused. The default is Pyro5's
@@ -180,7 +180,7 @@ def serve(
         TypeError: An argument has the wrong type, or `obj` is a class, has no public methods, has an unsupported type
             hint, declares the instance mode `session` or `percall`, or has a state that cannot be saved.
         ValueError: An argument or a setting is invalid, an argument does not go with `replicated`, or `obj` is `atomic`
-            without `replicated`.
+            or has a `Table` without `replicated`.
         CommunicationError: No node answered in time, or the nodes refused the credentials.
         NamingError: The nodes refused the server, for example because the group has other contracts.
         PermissionError: The ACL does not let this server join.
@@ -226,7 +226,8 @@ class Server:
     Raises:
         TypeError: An argument has the wrong type, or `obj` is a class, has no public methods, has an unsupported type
             hint, declares the instance mode `session` or `percall`, or has a state that cannot be saved.
-        ValueError: An argument is invalid or does not go with `replicated`, or `obj` is `atomic` without `replicated`.
+        ValueError: An argument is invalid or does not go with `replicated`, or `obj` is `atomic` or has a `Table`
+            without `replicated`.
 
     Example:
         ```python
@@ -307,8 +308,9 @@ class Server:
                 name, obj, self._runner, allow, max_table_bytes, has_atomic, state_version, tolerate
             )
         self._new_contract = new_contract_by_variable() or new_contract
-        if max_concurrency != 1 and not replicated:
-            _warn_of_multiplex(name)
+        if not replicated:
+            refuse_tables(obj, servers=(Server, Replica))
+        self._turns = Turns() if is_multiplex() else None
         self._shutdown: Shutdown | None = None
 
     def start(self) -> None:
@@ -464,6 +466,8 @@ class Server:
 
     def _run(self, operation: Operation) -> Any:
         _SERVING.set(self)  # _as_own_method would do the same, at the cost of another layer in each call.
+        if self._turns:
+            return self._turns.take(self._runner.run, operation, self._object)
         return self._runner.run(operation, self._object)
 
     def _role(self, cluster: Cluster, health: _health.Health | None, guard: Guard | None) -> Role:
@@ -490,13 +494,3 @@ class Server:
                 self.name,
                 self._options.drain_timeout,
             )
-
-
-def _warn_of_multiplex(name: str) -> None:
-    """Warn if stock Pyro5 would run one call at a time here, since the class may rely on that."""
-    if "multiplex" in (os.environ.get("PYRO_SERVERTYPE"), Pyro5.config.SERVERTYPE):
-        log.warning(
-            "%s: PYRO_SERVERTYPE=multiplex has no effect on this server, which runs calls concurrently: "
-            "pass max_concurrency=1 to run one at a time",
-            name,
-        )

@@ -1,4 +1,4 @@
-"""A name that is lost for a while, a rollback past a contract, and a setting of stock Pyro5."""
+"""A name that is lost for a while, and a rollback past a contract."""
 
 import signal
 import subprocess
@@ -100,13 +100,3 @@ def test_a_variable_admits_a_rollback(shared_cluster, monkeypatch):
         monkeypatch.setenv("PCLUSTER_NEW_CONTRACT", "1")
         with server(Catalog()) as earlier:
             assert earlier.ready.wait(BOUND)
-
-
-@pytest.mark.parametrize(
-    ("server_type", "max_concurrency", "warns"),
-    [("multiplex", None, True), ("multiplex", 4, True), ("multiplex", 1, False), ("thread", None, False)],
-)
-def test_the_multiplex_setting_is_not_ignored_silently(monkeypatch, caplog, server_type, max_concurrency, warns):
-    monkeypatch.setenv("PYRO_SERVERTYPE", server_type)
-    pc.Server("joining.meter", Catalog(), max_concurrency=max_concurrency)
-    assert ("max_concurrency=1" in caplog.text) == warns
