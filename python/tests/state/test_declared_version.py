@@ -140,7 +140,7 @@ def header_of(state):
 
 def test_only_a_version_above_0_changes_the_format():
     plain, versioned = (header_of(new_codec(Bank(), state_version=each).dump(Bank())) for each in (0, 7))
-    assert list(plain) == ["format", "module", "attributes", "fields", "classes"]
+    assert list(plain) == ["format", "module", "attributes", "settings", "fields", "classes"]
     assert plain["format"] == 1
     assert versioned == plain | {"format": 3, "state_version": 7}
 

@@ -19,6 +19,7 @@ from ._graph import attributes, reachable
 from ._hooks import UnstableRecord, Upgrader
 from ._initial import InitialObject
 from ._pickling import Loaded, Name, Pickle, describe, reducers
+from ._settings import Settings
 from ._table import AnyTable, Table, TableNumbers
 
 _FORMAT = 1
@@ -59,6 +60,7 @@ class StateCodec:
             pristine = self._unpickle_object(Pickle(initial).data, self.module, None)
         self.initial = InitialObject(initial, pristine.value, self._copy)
         self.initial.discard(pristine.value)
+        self._settings = Settings(initial, self.initial.saved)
         with self._blaming(initial, None, self.initial.local):
             self.upgrader.check_initial(initial, pristine.found)
 
@@ -91,6 +93,8 @@ class StateCodec:
             header = {"format": _FORMAT, "module": self.module, "attributes": self.initial.saved}
             if self.version:
                 header |= {"format": _VERSIONED_FORMAT, "state_version": self.version}
+            if self._settings.digests is not None:
+                header["settings"] = self._settings.digests
             header |= self.upgrader.describe(found)
             self._headers[names] = json.dumps(header).encode() + b"\n"
         return self._headers[names]
@@ -116,7 +120,20 @@ class StateCodec:
                 self.upgrader.check_loaded(obj, header, pickled, TableNumbers(tables) if open_table else None)
         except Exception as error:
             raise self.cannot_load(error) from error
+        self._follow_settings(obj, header, check)
         return obj
+
+    def _follow_settings(self, obj: object, header: Mapping[str, Any], check: bool) -> None:
+        stored = header.get("settings")  # Stored data: a state that 0.10 has written lacks the key.
+        is_new_version = header["state_version"] < self.version
+        if check and not is_new_version:
+            try:
+                self._settings.check(obj, stored, self.version)
+            except ValueError as error:
+                self.initial.discard(obj)
+                raise self._refusal(str(error)) from None
+        if self._settings.follow(stored, is_new_version):
+            self._verified, self._headers = (b"", b""), {}
 
     def version_of(self, state: bytes) -> int:
         """Return the ``state_version`` of a state. Raises ValueError if it is higher than this server's."""
