@@ -433,7 +433,7 @@ def test_a_check_surrounds_each_trial_after_its_abandoned_calls(tester, shared_c
     [
         (
             "bank.py",
-            {", replicated=True": "", "@pc.atomic\n": "", "pc.current_call().publish(": "("},
+            {", replicated=True": "", "pc.Table()": "{}", "@pc.atomic\n": "", "pc.current_call().publish(": "("},
             "the check no_money_is_lost_or_made failed: AssertionError: the bank has gained -",
         ),
         (
