@@ -156,9 +156,8 @@ def test_setting_is_kept_out_of_the_state(monkeypatch):
         return ReplicaState("bank", module.Bank(fee=fee))
 
     state = server(5, "self.fee").dump()
-    pitfall = server(2, "self.fee")
-    pitfall.load(state)
-    assert pitfall.call(lambda bank: bank.fee, True) == 5
+    with pytest.raises(ValueError, match=r"another value for Bank\.fee"):
+        server(2, "self.fee").load(state)
 
     for fee in 2, 3:
         recipe = server(fee, "__getstate__")
