@@ -110,7 +110,7 @@ def test_other_value_is_accepted(mapping, old, new, value):
     "spellings",
     [
         ["Optional[int]", "None | int", "'int | None'", "Union[Id, None]", "Annotated[Optional['int'], 'a']"],
-        ["List[int]", "list[int]", "'List[Id]'", "Ids", "Final[list['int']]"],
+        ["List[int]", "list[int]", "'List[Id]'", "Ids", "Final[List['int']]"],
         ["Literal['a', None]", "Optional[Literal['a']]"],
     ],
 )
