@@ -5,6 +5,7 @@ import subprocess
 import pyro_cluster as pc
 import pytest
 from migrating_program import DERIVES, FIRST, REMOVES, serving
+from pyro_cluster.testing import LocalCluster
 from released import BOUND, LAST, TODAY, cluster_of, program, with_package
 from replicas import status
 from waiting import wait_until
@@ -34,6 +35,22 @@ def test_servers_take_over_from_each_other_while_entries_need_a_migration(releas
         for release in releases:
             with serving(nodes, REMOVES, env=with_package(release)):
                 assert users.blocked() == 12
+
+
+def test_one_upgraded_node_rewrites_through_an_older_leader(monkeypatch):
+    monkeypatch.setenv("PCLUSTER_PROGRAM", str(program(WITHOUT_REWRITE)))
+    with LocalCluster(3) as nodes, pc.connect(nodes.address, timeout=BOUND) as cluster:
+        users = cluster.proxy("users")
+        nodes.kill(2)
+        with serving(nodes, FIRST):
+            users.add(0, 60)
+        nodes._program = str(program(TODAY))
+        nodes.start(2)
+        with serving(nodes, DERIVES):
+            command = [program(TODAY), "replicate", "rewrite", "users", "--ns", nodes.address]
+            subprocess.run(command, timeout=BOUND, check=True)
+        with serving(nodes, REMOVES):
+            assert users.blocked() == 30
 
 
 def test_rewrite_says_that_the_server_is_too_old():

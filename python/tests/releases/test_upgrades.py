@@ -208,6 +208,27 @@ def test_replaced_entry_keeps_a_field_for_the_latest_release():
     assert in_release(LAST, balance_and_limit, server.dump()) == {"balance": 101, "limit": 7}
 
 
+DERIVES_A_LIMIT = (
+    LONGER_PLAIN
+    + "    def __setstate__(self, state):\n        vars(self).update({'limit': state['balance']} | state)\n"
+)
+
+
+@pytest.mark.releases
+def test_latest_release_takes_over_in_the_middle_of_a_rewrite():
+    first = Server(PLAIN, "table")
+    first.call(lambda shop: shop.accounts.update({key: new_record(5) for key in ["ann", *range(99)]}))
+    server = Server(DERIVES_A_LIMIT, "table").load(first.dump())
+    assert server.state.rewrite() == {"entries": 100, "left": 92}
+
+    server = Server(DERIVES_A_LIMIT, "table").load(in_release(LAST, deposit, DERIVES_A_LIMIT, "table", server.dump()))
+    assert server.state.rewrite()["left"] < 92
+    while server.state.rewrite()["left"]:
+        pass
+    last = Server(LONGER_PLAIN, "table").load(server.dump())
+    assert last.call(lambda shop: sum(each.balance + each.limit for each in shop.accounts.values())) == 1001
+
+
 if __name__ == "__main__":
     name, args = pickle.load(sys.stdin.buffer)
     pickle.dump(globals()[name](*args), sys.stdout.buffer)
