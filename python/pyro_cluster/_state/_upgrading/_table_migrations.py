@@ -84,8 +84,10 @@ class Migrations:
             previous = reader.schema.written.get(name, written) if reader else written
             # Stored data: without a record, a release may have served with today's version, under another Python.
             may_be_previous = reader is None and self._schemas.history(now).has_served_with_any_code
-            is_of_library = self._refusals.is_internal(now.cls)
-            has_new_code = _has_other_code(now, previous) and not may_be_previous and not is_of_library
+            # Unlike a release, this version records ``own_code`` for each class that has loading code.
+            has_same_code = reader and not reader.is_from_release and previous.own_code == now.definition.own_code
+            is_exempt = may_be_previous or has_same_code or self._refusals.is_internal(now.cls)
+            has_new_code = not is_exempt and _has_other_code(now, previous)
 
             if has_new_code and reader and reader.changes_entries and _needs(written, previous, now, pinned):
                 verb = "changes" if now.definition.has_own_setstate else "removes"
