@@ -25,4 +25,8 @@ class ClassMark:
             setattr(cls, self._attribute, True)
 
     def is_on(self, cls: type) -> bool:
-        return any(self._attribute in vars(base) or base in self._classes for base in cls.__mro__)
+        return any(map(self.is_own, cls.__mro__))
+
+    def is_own(self, cls: type) -> bool:
+        """Report whether the class itself is marked, and not only a base."""
+        return self._attribute in vars(cls) or cls in self._classes

@@ -96,7 +96,7 @@ class Activity:
 class Dispatcher:
     """Serves one object and ``Pyro.Daemon``.
 
-    ``run`` executes the object's calls, and ``run_atomic`` those that are transactions. ``extra`` are further methods.
+    ``run`` executes the object's calls, but ``write`` those that may change a replica. ``extra`` are further methods.
     ``capacity`` admits the calls of all methods that do not have their own in ``own_capacities``.
     """
 
@@ -110,7 +110,7 @@ class Dispatcher:
         max_oneway: int = MAX_ONEWAY,
         interceptors: Sequence[Interceptor] = (),
         guard: Guard | None = None,
-        run_atomic: Callable[[Operation, Surround], Any] | None = None,
+        write: Callable[[Operation, Surround], Any] | None = None,
         cancel_abandoned: bool = False,
         replicated: bool = False,
         own_capacities: Mapping[str, Capacity] | None = None,
@@ -128,9 +128,8 @@ class Dispatcher:
         self.cancels_abandoned, self.is_replicated = cancel_abandoned, replicated
         self.iterators = Iterators(self._log, self._end_stream, guard)
         self.name, self.interface, self._run = name, interface, run
-        self._run_atomic = run_atomic if interface.atomic else None
+        self._write = write
         self.is_typed = bool(interface.signatures)
-        self.atomic = interface.atomic
         self.reads = {"__getattr__"} | {
             name for name, method in interface.methods.items() if contract_of(method) is Contract.READ_ONLY
         }
@@ -314,9 +313,8 @@ class Dispatcher:
         BLOCKS_OTHER_CALLS.set(self.limits_concurrency)
         if self.cancels_abandoned:
             self._watch_caller(call, caller)
-        is_atomic = (method, member) in self.atomic
         args = arguments(method, args)
-        return self.execute(call, member, operation, args, kwargs, caller, mid_batch, is_atomic)
+        return self.execute(call, member, operation, args, kwargs, caller, mid_batch)
 
     def execute(
         self,
@@ -327,7 +325,6 @@ class Dispatcher:
         kwargs: Any,
         caller: Caller,
         mid_batch: bool = False,
-        is_atomic: bool = False,
     ) -> Any:
         """Run a call that the ACL allows. Its worker is freed only when the next call cannot change its outcome."""
         runs_on_loop = caller.is_lane and cast(Lane, caller).make_way(member)
@@ -337,9 +334,9 @@ class Dispatcher:
             raise MovedToLoop(call, member, operation)
         keeps_place = False
         try:
-            if is_atomic and self._run_atomic:
+            if self._write and not call._reads:
                 surround = functools.partial(self._surround, member, args, kwargs, call._encoder)
-                result = self._run_atomic(operation, surround)
+                result = self._write(operation, surround)
             elif self._interceptors:
                 result = self._run_intercepted(member, args, kwargs, operation)
             else:
@@ -362,7 +359,7 @@ class Dispatcher:
 
     def note_exception(self, call: CallInfo, member: str, error: Exception) -> None:
         """Encode and log the exception of a method, which is being handled. Raise a refusal in place of Unavailable."""
-        # A replica commits what a failed call has changed, so it cannot say that the call had no effect.
+        # A replica may commit what a failed call has changed, and no other member would take the call.
         if isinstance(error, Unavailable) and not self.is_replicated:
             if call._encoder is not None:
                 call._encoder.drop_exception()
@@ -384,7 +381,7 @@ class Dispatcher:
         watch.install()
 
     def _surround(self, member: str, args: Any, kwargs: Any, encoder: Encoder | None, run: Callable[[], Any]) -> Any:
-        """Run an atomic method with its interceptors and the encoding of its result, so that their errors undo it."""
+        """Run a write with its interceptors and the encoding of its result, so that their errors undo it."""
         result = self._intercept(member, args, kwargs, run) if self._interceptors else run()
         return result if encoder is None else encoder.result(result).checked()
 

@@ -17,7 +17,7 @@ from .._codec._notes import Notes
 from .._codec._plain_defaults import use_plain_defaults, use_plain_defaults_in_subclasses
 from .._codec._signature import Signature
 from .._libraries import Libraries
-from ._atomic import atomic_requests
+from ._atomic import atomic_marks
 from ._class_mark import ClassMark
 from ._description import describe_methods
 
@@ -90,8 +90,8 @@ class Interface:
     properties: dict[str, Any]
     signatures: dict[tuple[str, str], Signature] = field(default_factory=dict)
     """The signatures of a typed class, keyed by the request's method and the member's name."""
-    atomic: set[tuple[str, str]] = field(default_factory=set)
-    """The requests that are transactions, as pairs like the keys of ``signatures``."""
+    atomic: dict[str, bool] = field(default_factory=dict)
+    """What ``@atomic`` says about the members to which it applies."""
     served: type = object
     libraries: Libraries = field(default_factory=lambda: Libraries(object))
     inherited: dict[str, type] = field(default_factory=dict)
@@ -150,7 +150,7 @@ class Interface:
         if "__getitem__" in methods or "__iter__" in methods:
             # A proxy would imitate these with the other methods, and get wrong answers. So they are offered, and raise.
             methods |= {name: self.methods[name] for name in ("__contains__", "__iter__") if name in self.inherited}
-        atomic = atomic_requests(self.served, self.methods, self.properties)
+        atomic = atomic_marks(self.served, self.methods | self.properties)
         return replace(self, methods=methods, properties=properties, signatures=signatures, atomic=atomic)
 
     def advice(self, name: str) -> str:

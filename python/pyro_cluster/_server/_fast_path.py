@@ -105,10 +105,8 @@ class FastPath:
             return False
 
         call._member, call._permitted, call._encoder = member, True, encoder
-        is_atomic = False
         if self._is_leader:
             call._reads = member in dispatcher.reads
-            is_atomic = (member, member) in dispatcher.atomic
         context.run(CURRENT.set, call)
 
         _, operation = dispatcher.interface.operation(member, args, kwargs)
@@ -118,9 +116,7 @@ class FastPath:
             outcome = OK
             reply: bytes | Pieces | None
             try:
-                result = context.run(
-                    dispatcher.execute, call, member, operation, args, kwargs, connection, is_atomic=is_atomic
-                )
+                result = context.run(dispatcher.execute, call, member, operation, args, kwargs, connection)
                 values = current_context.__dict__
                 has_changed_context = values["response_annotations"] or values["correlation_id"] is not correlation_id
                 reply = None if has_changed_context else _fast_messages.write_reply(sequence, correlation, result)

@@ -8,7 +8,6 @@ import os
 import threading
 from typing import Any
 
-from Pyro5.errors import PyroError
 from Pyro5.protocol import FLAGS_ONEWAY
 
 from .._codec import _annotations
@@ -18,7 +17,6 @@ from ._connection import Connection
 from ._context import CallInfo
 from ._daemon import Daemon
 from ._dispatch import Dispatcher
-from ._failures import failure
 from ._outbox import Event
 from ._replica import ID_BYTES, Replica
 from ._serve import Server
@@ -67,7 +65,7 @@ class LocalLeader:
             self.commit()
 
     def commit(self) -> None:
-        """Commit the changes and the events of a call. Raises TypeError if the state cannot be saved."""
+        """Commit the changes and the events of a call."""
         events = self._replica.outbox.take()
         delta_id = os.urandom(ID_BYTES)
         change = self._replica.state.delta(delta_id, self._latest_delta)
@@ -86,9 +84,6 @@ class LocalLeader:
                 is_done = not self._replica.state.rewrite()["left"]
                 self.commit()
 
-    def roll_back(self) -> None:
-        self.load(b"".join(self.parts))
-
 
 class _CommittingDispatcher(Dispatcher):
     """Has each call committed before its reply leaves."""
@@ -105,12 +100,8 @@ class _CommittingDispatcher(Dispatcher):
         with self._leader.lock:
             self._may_have_written = False
             reply = super().dispatch(connection, request)
-            try:
-                if self._may_have_written:
-                    self._leader.commit()
-            except TypeError as error:
-                self._leader.roll_back()
-                return failure(request, PyroError(f"the call was rolled back: {error}"))
+            if self._may_have_written:
+                self._leader.commit()
             return reply
 
     def execute(self, call: CallInfo, *args: Any, **kwargs: Any) -> Any:

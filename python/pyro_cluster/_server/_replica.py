@@ -8,7 +8,7 @@ import logging
 import secrets
 import threading
 import time
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, NamedTuple
 
 import Pyro5.errors
@@ -64,16 +64,16 @@ class Replica:
         name: str,
         initial: object,
         runner: Runner,
+        atomic: Mapping[str, bool],
         allow: Iterable[Allowed] = (),
         max_table_bytes: int = MAX_TABLE_BYTES,
-        has_atomic: bool = False,
         state_version: int = 0,
         tolerate: Iterable[type] = (),
     ) -> None:
         self._name = name
-        self._runner = runner
+        self._runner, self._atomic = runner, atomic
         self._call_lock = threading.Lock()  # guards the next six
-        self.state = ReplicaState(name, initial, allow, max_table_bytes, has_atomic, state_version, tolerate)
+        self.state = ReplicaState(name, initial, allow, max_table_bytes, state_version, tolerate)
         self._last_resync = 0  # the serial of the connection that last called set_state
         self.outbox = Outbox(name, lambda token, topic, delay: self.may_publish(token, topic, delay))
         self._reported_notes: list[str] = []
@@ -110,19 +110,20 @@ class Replica:
             offer = Offer(token, frozenset(handshake["outbox"])) if "outbox" in handshake else None
             return _Credentials(self._leader, next(self._serials), offer, bool(handshake.get("commits_reads")))
 
-    def run(self, operation: Operation) -> Any:
-        return self._call(lambda obj: self._execute(operation, obj), atomic=False)
+    def read(self, operation: Operation) -> Any:
+        return self._call(lambda obj: self._execute(operation, obj))
 
-    def run_atomic(self, operation: Operation, surround: Surround) -> Any:
-        return self._call(lambda obj: surround(lambda: self._execute(operation, obj)), atomic=True)
+    def write(self, operation: Operation, surround: Surround) -> Any:
+        return self._call(lambda obj: surround(lambda: self._execute(operation, obj)))
 
-    def _call(self, run: Callable[[Any], Any], atomic: bool) -> Any:
+    def _call(self, run: Callable[[Any], Any]) -> Any:
         call = CURRENT.get()
+        member = call._member or "a method"
         with self._call_lock:
             self._check_caller()
             self._has_joined_state = True
             offer = current_context.client.credentials.offer
-            has_no_commit = call._reads or (offer is not None and call._member in offer.reads)
+            has_no_commit = call._reads or (offer is not None and member in offer.reads)
             events = call._events = CallEvents(self.outbox, offer, has_no_commit)
 
             def run_method(obj: object) -> Any:
@@ -132,7 +133,7 @@ class Replica:
                     events.close()  # Close before the object is saved, since saving runs application code too.
 
             try:
-                return self.state.call(run_method, call._reads, atomic, call._member or "a method")
+                return self.state.call(run_method, has_no_commit, self._atomic.get(member, True), member)
             finally:
                 if not self.state.rolled_back:
                     events.keep()

@@ -292,8 +292,7 @@ class Server:
         self.ready = threading.Event()
         self._object = obj
         self._interface = Interface.of(type(obj), own_packages)
-        has_atomic = bool(self._interface.atomic)
-        if has_atomic and not replicated:
+        if any(self._interface.atomic.values()) and not replicated:
             raise ValueError(
                 f"{type(obj).__qualname__} uses @atomic, and only a replicated object can be rolled back: "
                 "add replicated=True"
@@ -305,7 +304,7 @@ class Server:
         self._replica: Replica | None = None
         if replicated:
             self._replica = Replica(
-                name, obj, self._runner, allow, max_table_bytes, has_atomic, state_version, tolerate
+                name, obj, self._runner, self._interface.atomic, allow, max_table_bytes, state_version, tolerate
             )
         self._new_contract = new_contract_by_variable() or new_contract
         if not replicated:
@@ -437,13 +436,13 @@ class Server:
         return new(
             self.name,
             self._interface,
-            self._as_own_method(replica.run) if replica else self._run,
+            self._as_own_method(replica.read) if replica else self._run,
             {"pc_get_state": replica.get_state, "pc_set_state": replica.set_state} if replica else None,
             Capacity(self._options.max_concurrency, self._options.max_abandoned),
             self._options.max_oneway,
             self._interceptors,
             guard,
-            self._as_own_method(replica.run_atomic) if replica else None,
+            self._as_own_method(replica.write) if replica else None,
             cancel_abandoned=self._options.cancel_abandoned,
             replicated=replica is not None,
             own_capacities=capacities_by_method(self._method_limits, self._options.max_abandoned),

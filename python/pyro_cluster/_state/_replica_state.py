@@ -29,9 +29,8 @@ class ReplicaState(StoredObject):
         initial: object,
         allow: Iterable[Allowed] = (),
         max_table_bytes: int = MAX_TABLE_BYTES,
-        has_atomic: bool = False,
         state_version: int = 0,
         tolerate: Iterable[type] = (),
     ) -> None:
         codec = new_codec(initial, allow, state_version, tolerate)
-        super().__init__(name, initial, codec, Misuse, max_table_bytes, has_atomic)
+        super().__init__(name, initial, codec, Misuse, max_table_bytes)

@@ -15,14 +15,14 @@ class Deployment:
     def __init__(self, source: str, mapping: str, state: bytes = b"", **options: str) -> None:
         self._names = vars(define(f"{source}\n# {next(_serials)}"))
         values = {name: eval(expression, self._names) for name, expression in options.items()}
-        self.state = ReplicaState("shop", self._names["Shop"](mapping_named(mapping)), has_atomic=True, **values)
+        self.state = ReplicaState("shop", self._names["Shop"](mapping_named(mapping)), **values)
         self.state.leader_commits_reads = True
         if state:
             self.state.load(state)
 
     def write(self, statements: str = "") -> bytes:
-        """Run an atomic call, and return the state after it."""
-        self.state.call(lambda shop: exec(statements, self._names, {"shop": shop}), False, True)  # noqa: S102
+        """Run a call, and return the state after it."""
+        self.state.call(lambda shop: exec(statements, self._names, {"shop": shop}), False)  # noqa: S102
         return self.state.dump()
 
     def rewrite(self) -> bytes:

@@ -200,9 +200,7 @@ class Process:
         self.module = installed("lives_shop", program.source())
         with other_checksums(self._python):
             tolerate = [self._library.Graph] if program.library else []
-            self._state = ReplicaState(
-                "shop", self.module.Shop(), ["lives_library"], has_atomic=True, tolerate=tolerate
-            )
+            self._state = ReplicaState("shop", self.module.Shop(), ["lives_library"], tolerate=tolerate)
         self._state.leader_commits_reads = True
 
     @contextlib.contextmanager

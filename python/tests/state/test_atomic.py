@@ -9,6 +9,7 @@ import Pyro5.api
 import pyro_cluster as pc
 import pytest
 from pyro_cluster._state._replica_state import ReplicaState
+from pyro_cluster.testing import LocalReplica
 from table_leader import Leader, read, start, take_over
 from table_model import Account, Shelves, random_step
 
@@ -17,7 +18,7 @@ from table_model import Account, Shelves, random_step
 @pytest.mark.parametrize("seed", range(10))
 def test_only_calls_that_are_atomic_and_raise_change_nothing(seed, mapping):
     rng, model = random.Random(seed), Shelves(dict)
-    primary = ReplicaState("shelves", Shelves(mapping), has_atomic=True)
+    primary = ReplicaState("shelves", Shelves(mapping))
     leader = Leader(primary, rng)
     leader.resync(primary)
 
@@ -39,30 +40,19 @@ def test_only_calls_that_are_atomic_and_raise_change_nothing(seed, mapping):
         if rng.random() < 0.3:
             leader.commit(*leader.collect(primary))
             if rng.random() < 0.3:
-                primary = take_over(leader, Shelves(mapping), has_atomic=True)
+                primary = take_over(leader, Shelves(mapping))
         if rng.random() < 0.5:
             assert read(primary, Shelves.contents) == model.contents()
 
 
-def test_atomic_call_with_an_unsavable_state_fails_alone():
-    leader, primary = start(Shelves(dict), has_atomic=True)
+@pytest.mark.parametrize("atomic", [True, False])
+def test_call_with_an_unsavable_state_fails_alone(atomic):
+    leader, primary = start(Shelves(dict))
     primary.call(lambda shelves: shelves.step("count", "a", 0, 5), False)
     with pytest.raises(pc.PyroError, match="rolled back: cannot save Shelves.callback"):
-        primary.call(lambda shelves: shelves.spoil("count", "a", 0, 7), False, atomic=True)
+        primary.call(lambda shelves: shelves.spoil("count", "a", 0, 7), False, atomic)
     leader.commit(*leader.collect(primary))
     assert read(take_over(leader, Shelves(dict)), lambda shelves: shelves.count) == 5
-
-
-def test_atomic_call_after_an_unsavable_state_makes_the_leader_repeat_the_batch():
-    leader, primary = start(Shelves(dict), has_atomic=True)
-    primary.call(lambda shelves: shelves.spoil("count", "a", 0, 7), False)
-    with pytest.raises(TypeError, match="cannot save"):
-        primary.call(lambda shelves: pytest.fail("it could not be rolled back"), False, atomic=True)
-    primary.call(lambda shelves: delattr(shelves, "callback"), False)
-    with pytest.raises(TypeError, match="cannot save"):
-        leader.collect(primary)
-    leader.resync(primary)
-    assert leader.write(primary, lambda shelves: None)
 
 
 class Bank:
@@ -72,10 +62,12 @@ class Bank:
     def _debit(self):
         self.accounts["ann"].balance -= 1
 
+    @pc.atomic(False)
     def keep(self):
         self._debit()
         raise KeyError("kept")
 
+    @pc.atomic(False)
     def keep_around_atomic(self):
         self.undo()
 
@@ -83,32 +75,26 @@ class Bank:
     def undo(self):
         self.keep()
 
-    @pc.atomic
     async def undo_async(self):
         await asyncio.sleep(0)
         self.keep()
 
-    @pc.atomic
     def survive(self):
         with contextlib.suppress(KeyError):
             self.undo()
 
-    @pc.atomic
     def exit(self):
         self._debit()
         raise SystemExit
 
-    @pc.atomic
     def unsendable(self):
         self._debit()
         return {"result": range(3), "cycle": object()}
 
-    @pc.atomic
     def iterate(self):
         self._debit()
         return iter([1])
 
-    @pc.atomic
     def vetoed(self):
         self._debit()
 
@@ -117,7 +103,6 @@ class Bank:
         return self.accounts["ann"].balance
 
     @balance.setter
-    @pc.atomic
     def balance(self, value):
         self.keep()
 
@@ -203,6 +188,23 @@ def test_no_call_of_a_batch_runs_again_for_one_that_raises(shared_cluster):
 def test_server_that_is_not_replicated_refuses_it(obj):
     with pytest.raises(ValueError, match="uses @atomic.*add replicated=True"):
         pc.Server("bank", obj)
+
+
+@pc.atomic(False)
+class Keeping(Numbers):
+    @pc.atomic
+    def undone(self):
+        self.add(6)
+
+
+def test_nearest_mark_decides():
+    with LocalReplica(Keeping()) as replica:
+        numbers = replica.proxy()
+        for call in lambda: numbers.add(3), numbers.undone:
+            with pytest.raises(ValueError):
+                call()
+        assert numbers.all() == [3]
+    runs.clear()
 
 
 def test_mark_without_an_effect_is_refused():

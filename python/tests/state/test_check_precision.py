@@ -6,7 +6,7 @@ import pyro_cluster as pc
 import pytest
 from deployments import Deployment
 from object_lives import count_loads, other_checksums
-from pyro_cluster._state._checking import _misuse
+from pyro_cluster._state._checking import _arrays
 from pyro_cluster._state._storing import _graph
 from pyro_cluster._state._upgrading import _dropped, _write_check
 
@@ -195,7 +195,7 @@ def test_rebinding_does_not_search_the_object():
 def test_not_every_write_searches_for_arrays(value):
     server = Deployment("import numpy", "dict")
     server.write(f"shop.value = {value}")
-    with mock.patch.object(_misuse, "overlapping", return_value=[]) as search:
+    with mock.patch.object(_arrays, "_overlapping", return_value=[]) as search:
         server.write()
     assert not any(list(call.args[0]) for call in search.call_args_list)
 

@@ -128,7 +128,7 @@ def test_call_that_raises_and_keeps_its_changes_is_a_write(mapping):
     leader, old = start(Bank(mapping), state_version=1)
     new = take_over(leader, Bank(mapping), state_version=2)
     with pytest.raises(KeyError):
-        new.call(Bank.refuse, False)
+        new.call(Bank.refuse, False, atomic=False)
     leader.commit(*leader.collect(new))
     with pytest.raises(ValueError, match=refusal(2, 1)):
         leader.resync(old)

@@ -158,12 +158,12 @@ def live_through(make, holder, mapping, atomic):
         member.call(function, False, atomic=atomic)
         leader.commit(*leader.collect(member))
 
-    leader, primary = start(Till(mapping), has_atomic=atomic)
+    leader, primary = start(Till(mapping))
     for function in store, count, count:
         write(primary, function)
     assert (fingerprint(in_attribute), fingerprint(in_entry)) == before, f"a check has changed the value {where}"
 
-    successor = take_over(leader, Till(mapping), has_atomic=atomic)
+    successor = take_over(leader, Till(mapping))
     write(successor, count)
     write(successor, count)
     assert read(successor, lambda till: (till.writes, type(till.last.value))) == (4, type(in_attribute)), where

@@ -25,7 +25,6 @@ class Transfer:
     amount: Decimal
 
 
-@pc.atomic
 @pc.typed
 class Bank:
     def __init__(self, topic, container=pc.Table):
@@ -47,6 +46,7 @@ class Bank:
         return dict(self.accounts.items())
 
 
+@pc.atomic(False)
 class Counter:
     """It is neither atomic nor typed, and has no table at first."""
 
@@ -211,6 +211,9 @@ def test_what_a_replica_refuses_or_changes(host):
         counter.stream()
     with pytest.raises(TypeError, match="read-only call commits nothing"):
         counter.publish_in_a_read()
+    with pytest.raises(pc.PyroError, match="Counter.count has changed"):
+        counter.change_in_a_read()
+    assert counter.value == 0
     with pytest.raises(AttributeError):
         counter.unknown()
     assert counter.echo([Decimal(1), (1, 2), {3}]) == ["1", (1, 2), {3}]
@@ -254,8 +257,9 @@ def test_a_snapshot_has_only_what_is_committed():
     with LocalReplica(Counter("events")) as replica:
         counter = replica.proxy()
         counter.add()
-        counter.change_in_a_read()
-        assert (counter.value, replica.snapshot().count) == (101, 1)
+        with pytest.raises(pc.PyroError, match="change_in_a_read only reads, but Counter.count has changed"):
+            counter.change_in_a_read()
+        assert (counter.value, replica.snapshot().count) == (1, 1)
 
 
 def test_a_snapshot_and_the_replica_do_not_change_each_other():

@@ -358,6 +358,8 @@ class Account:
     balance: float
     tags: set
     cache: str = "warm"
+    def __getstate__(self):
+        return vars(self) | {"cache": ""}
     def __setstate__(self, state):
         vars(self).update(state, cache="")
 """,

@@ -31,9 +31,9 @@ class Counter:
 
 @pytest.fixture(scope="module")
 def member():
-    replica = Replica("counter", Counter(), Runner())
+    replica = Replica("counter", Counter(), Runner(), atomic={})
     extra = {"pc_get_state": replica.get_state, "pc_set_state": replica.set_state}
-    dispatcher = Dispatcher("counter", Interface.of(Counter), replica.run, extra)
+    dispatcher = Dispatcher("counter", Interface.of(Counter), replica.read, extra, write=replica.write)
     daemon = Daemon("127.0.0.1", 0, dispatcher=dispatcher, contracts=b"", validate=replica.admit)
     with contextlib.closing(daemon):
         daemon.start()
@@ -61,11 +61,8 @@ def dial(member):
 def test_unsavable_state_is_reported_and_rolled_back(dial, token, serializer):
     node = dial(serializer, token=token, term=1)
     count, state = node.add(), node.pc_get_state()
-    node.add()
-    node.spoil()
-    with pytest.raises(TypeError, match="cannot save Counter.callback"):
-        node.pc_get_state()
-    node.pc_set_state(state)
+    with pytest.raises(Pyro5.errors.PyroError, match="rolled back: cannot save Counter.callback"):
+        node.spoil()
     assert node.pc_get_state() == state
     assert node.add() == count + 1
 

@@ -30,6 +30,7 @@ class Shop:
     def __init__(self, kind=dict):
         self.orders = kind()
 
+    @pc.atomic(False)
     def order(self, topic, fail=False):
         number = uuid.uuid4().hex  # another attempt gets another
         self.orders[number] = topic
@@ -40,7 +41,6 @@ class Shop:
             raise KeyError(number)
         return number
 
-    @pc.atomic
     def order_atomically(self, topic, fail=False):
         return self.order(topic, fail)
 

@@ -1,4 +1,6 @@
-"""What a load would lose is either kept, or named in a note."""
+"""What a load would lose is kept, or fails its call, or is named in a note."""
+
+import contextlib
 
 import pyro_cluster as pc
 import pytest
@@ -19,7 +21,8 @@ class {}:
     def __setstate__(self, state):
         self.accounts = state["accounts"]
 """
-HOLDERS = {"Shop": "shop.savings = 30", "Account": "shop.accounts[0] = Account()"}
+HOLDERS = {"Shop": "shop.accounts[0] = 0", "Account": "shop.accounts[0] = Account()"}
+SAVINGS = {"Shop": "shop.savings = 30", "Account": "shop.accounts[0].savings = 30"}
 
 
 @pytest.mark.parametrize("holder", HOLDERS)
@@ -29,20 +32,55 @@ def test_attribute_that_is_not_restored_is_named(mapping, holder, caplog):
     state = server.write(HOLDERS[holder])
     assert note in server.notes
     assert caplog.text.count(note) == 1
-    assert note in Deployment(source, mapping, state).notes
+    server = Deployment(source, mapping, state)
+    assert note in server.notes
+
+    with pytest.raises(pc.PyroError, match=f"rolled back: .*{note}"):
+        server.write(SAVINGS[holder])
+    server.write("shop.accounts[1] = 1")
+    Deployment(source, mapping, state, tolerate=f"[{holder}]").write(SAVINGS[holder])
 
 
-def test_attribute_that_only_a_method_assigns_is_named(mapping):
+def test_attribute_that_only_a_method_assigns_fails_its_call(mapping):
     server = Deployment(FORGETFUL.format("Shop"), mapping)
-    server.write("shop.bonus = 1")
-    assert "Shop.bonus is stored" in server.notes
+    with pytest.raises(pc.PyroError, match="Shop.bonus is stored"):
+        server.write("shop.bonus = 1")
+
+
+LOADING = """
+class {}:
+    def __init__(self, mapping=dict):
+        self.accounts, self.names, self.value = mapping(), ["ann"], []
+    def __setstate__(self, state):
+        vars(self).update(state)
+        self.value = {}
+"""
+
+
+@pytest.mark.parametrize("holder", HOLDERS)
+@pytest.mark.parametrize(
+    ("loaded", "is_reset"),
+    [
+        ("[]", True),
+        ("None", True),
+        ("[each.lower() for each in self.value]", False),
+        ("[each for each in self.value if each != 'Joe']", False),
+        ("tuple(self.value)", False),
+        ("sorted(self.names)", False),
+    ],
+)
+def test_setstate_may_convert_or_derive_a_value_but_not_reset_it(mapping, holder, loaded, is_reset):
+    server = Deployment(LOADING.format(holder, loaded), mapping)
+    server.write(HOLDERS[holder])
+    with pytest.raises(pc.PyroError, match=f"{holder}.value is stored") if is_reset else contextlib.nullcontext():
+        server.write(SAVINGS[holder].replace("savings = 30", "value = ['Joe']"))
 
 
 @pytest.mark.parametrize("holder", HOLDERS)
 def test_attribute_that_is_not_stored_gets_no_note(mapping, holder):
     source = FORGETFUL.format(holder) + "    def __getstate__(self):\n        return {'accounts': self.accounts}\n"
     server = Deployment(source, mapping)
-    server.state.load(server.write(HOLDERS[holder]))
+    server.state.load(server.write(f"{HOLDERS[holder]}; {SAVINGS[holder]}"))
     assert not server.notes
 
 
@@ -57,13 +95,15 @@ class {}:
 
 @pytest.mark.parametrize("holder", HOLDERS)
 @pytest.mark.parametrize(
-    ("arrays", "is_noted"),
+    ("arrays", "is_shared"),
     [("matrix, matrix[1:]", True), ("matrix, matrix", False), ("matrix[:, 0], matrix[:, 1]", False)],
 )
-def test_arrays_that_share_memory_are_named(mapping, holder, arrays, is_noted):
-    server = Deployment(MODEL.format(holder, arrays), mapping)
-    server.write(HOLDERS[holder])
-    assert (f"{holder}.parameters and {holder}.weights share memory" in server.notes) == is_noted
+def test_arrays_that_share_memory_fail_their_call_or_are_named_at_the_start(mapping, holder, arrays, is_shared):
+    server, problem = Deployment(MODEL.format(holder, arrays), mapping), f"{holder}.parameters and {holder}.weights"
+    is_by_call = is_shared and holder == "Account"
+    with pytest.raises(pc.PyroError, match=problem) if is_by_call else contextlib.nullcontext():
+        server.write(HOLDERS[holder])
+    assert (problem in server.notes) == (is_shared and not is_by_call)
 
 
 # How a class begins, its new field, and whether the previous version can load that field.
@@ -159,8 +199,9 @@ def test_read_commits_no_new_name_of_a_class_in_a_table():
 def test_read_does_not_commit_its_cache(mapping, cache):
     old, new = versions("dataclass")
     state = Deployment(old, mapping).write("shop.owner = Account()")
-    server = Deployment(new + "class Summary: ...", mapping, state)
-    drawn = server.read(f"setattr(shop, 'cache', {cache}) or shop.owner.id")
+    cached = f"    cache = functools.cached_property(lambda self: {cache})\nclass Summary: ..."
+    server = Deployment("import functools\n" + new + cached, mapping, state)
+    drawn = server.read("shop.owner.cache and shop.owner.id")
     whole, change = server.state.dump(), server.state.delta(b"id", b"")
     for committed in whole, change if mapping == "dict" else change[0]:
         assert Deployment(old, mapping, committed).read("shop.owner.id") == drawn

@@ -51,7 +51,7 @@ def test_tables_equal_dicts_whatever_the_leader_does(seed):
                           [40, 20, 20, 4, 4, 6, 1, 3, 3, 1, 1, 1])[0]:  # fmt: skip
             case "call":
                 step = random_step(rng)
-                assert outcome(lambda: primary.call(lambda obj: obj.step(*step), False)) == outcome(  # noqa: B023
+                assert outcome(lambda: primary.call(lambda obj: obj.step(*step), False, False)) == outcome(  # noqa: B023
                     lambda: model.step(*step)  # noqa: B023
                 )
             case "send" if len(in_flight) < 2:
@@ -252,10 +252,12 @@ def test_entry_is_a_copy_after_its_call():
 def test_reads_change_nothing():
     leader, primary = start(Bank(2))
     leader.write(primary, lambda bank: None)
-    read(primary, deposit)
+    with pytest.raises(pc.PyroError, match=r"Bank.accounts\['a1'\].balance has changed"):
+        read(primary, deposit)
     with pytest.raises(TypeError, match="read_only"):
         read(primary, lambda bank: bank.accounts.pop("a1"))
-    read(primary, lambda bank: setattr(bank, "callback", lambda: 0))
+    with pytest.raises(pc.PyroError, match="Bank.callback"):
+        read(primary, lambda bank: setattr(bank, "callback", lambda: 0))
     leader.write(primary, deposit)
     assert read(
         primary, lambda bank: ([a.balance for a in bank.accounts.values()], bank.accounts._entries.updated)

@@ -1,13 +1,11 @@
-"""Changes that would be acknowledged and never saved: an atomic call fails for them, and others get a note."""
+"""Changes that would be acknowledged and never saved: the call that makes one fails."""
 
 import functools
-import threading
 import types
 from concurrent.futures import ThreadPoolExecutor
 
 import pyro_cluster as pc
 import pytest
-from pyro_cluster._state._replica_state import ReplicaState
 from table_leader import read, start, take_over
 from table_model import Account
 
@@ -27,8 +25,8 @@ class RebuildingBank(Bank):
         self.index = dict(self.accounts.items())
 
 
-def atomically(primary, function):
-    return primary.call(function, False, atomic=True)
+def write(primary, function):
+    return primary.call(function, False)
 
 
 def deposit(account):
@@ -51,59 +49,77 @@ LEAKS = {
 
 @pytest.mark.parametrize("mapping", [pc.Table, dict])
 @pytest.mark.parametrize("leak", LEAKS)
-def test_atomic_call_that_leaves_a_record_in_an_index_fails_alone(leak, mapping):
-    _, primary = start(Bank(mapping), has_atomic=True)
+def test_call_that_leaves_a_record_in_an_index_fails_alone(leak, mapping):
+    _, primary = start(Bank(mapping))
     with pytest.raises(pc.PyroError, match="rolled back: " + IN_INDEX):
-        atomically(primary, lambda bank: (deposit(bank.accounts[1]), LEAKS[leak](bank)))
-    atomically(primary, lambda bank: deposit(bank.accounts[1]))
+        write(primary, lambda bank: (deposit(bank.accounts[1]), LEAKS[leak](bank)))
+    write(primary, lambda bank: deposit(bank.accounts[1]))
     assert balance(primary) == 1
 
 
 @pytest.mark.parametrize("mapping", [pc.Table, dict])
 def test_what_a_failed_call_has_left_in_an_index_takes_no_write(mapping):
-    _, primary = start(Bank(mapping), has_atomic=True)
+    initial = Bank(mapping)
+    initial.index["limit"] = 5  # An index that is empty at the start would be emptied.
+    _, primary = start(initial)
     with pytest.raises(pc.PyroError):
-        atomically(primary, LEAKS["record"])
+        write(primary, LEAKS["record"])
     with pytest.raises(pc.PyroError, match="only a copy now"):
-        atomically(primary, lambda bank: deposit(bank.index["ann"]))
+        write(primary, lambda bank: deposit(bank.index["ann"]))
 
 
-@pytest.mark.parametrize("reads", [False, True])
-def test_other_call_gets_a_note_and_stops_atomic_ones(reads, caplog):
-    _, primary = start(Bank(), has_atomic=True)
-    primary.call(lambda bank: bank.index.update(bank.accounts.items()), reads)
+def test_entries_that_a_read_has_left_in_an_index_get_a_note_and_take_no_write(caplog):
+    _, primary = start(Bank())
+    read(primary, lambda bank: bank.index.update(bank.accounts.items()))
     assert IN_INDEX in primary.notes()[0]
     assert IN_INDEX in caplog.text
-    with pytest.raises(pc.PyroError, match=IN_INDEX):
-        atomically(primary, lambda bank: None)
-    atomically(primary, lambda bank: bank.index.clear())
+    write(primary, lambda bank: deposit(bank.accounts[2]).balance)
+    with pytest.raises(pc.PyroError, match="only a copy now"):
+        write(primary, lambda bank: deposit(bank.index[1]))
+
+
+@pytest.mark.parametrize("event", ["rollback", "resync"])
+def test_index_that_reads_fill_follows_a_plain_state(event):
+    def find(bank):
+        return bank.index.setdefault(1, bank.accounts[1])
+
+    leader, primary = start(Bank(dict))
+    assert read(primary, lambda bank: find(bank).balance) == 0
+    leader.write(primary, lambda bank: deposit(find(bank)).balance)
+    if event == "resync":
+        leader.resync(primary)
+    else:
+        with pytest.raises(KeyError):
+            write(primary, lambda bank: (deposit(find(bank)), bank.accounts[9]))
+    write(primary, lambda bank: deposit(bank.accounts[1]).balance)
+    assert read(primary, lambda bank: find(bank).balance) == 2
 
 
 def test_index_of_setstate_can_still_be_read():
     _, primary = start(RebuildingBank())
     assert primary.call(lambda bank: bank.index[1].balance, False) == 0
     assert IN_INDEX in primary.notes()[0]
-    with pytest.raises(pc.PyroError, match=IN_INDEX):
-        atomically(primary, lambda bank: deposit(bank.index[1]))
+    with pytest.raises(pc.PyroError, match="only a copy now"):
+        write(primary, lambda bank: deposit(bank.index[1]))
 
 
 def test_index_of_setstate_follows_a_plain_state():
-    _, primary = start(RebuildingBank(dict), has_atomic=True)
+    _, primary = start(RebuildingBank(dict))
     with pytest.raises(KeyError):
-        atomically(primary, lambda bank: [deposit(bank.index[number]) for number in (1, 9)])
-    atomically(primary, lambda bank: deposit(bank.index[1]))
+        write(primary, lambda bank: [deposit(bank.index[number]) for number in (1, 9)])
+    write(primary, lambda bank: deposit(bank.index[1]))
     assert (balance(primary), primary.notes()) == (1, [])
 
 
 def test_index_may_have_keys_and_copies_and_lead_to_the_server():
-    _, primary = start(Bank(), has_atomic=True)
+    _, primary = start(Bank())
 
     def fill(bank):
         account = deposit(bank.accounts[1])
         bank.index.update(key=1, copy=Account(account.balance), server=primary, kind=Account)
         return account
 
-    results = [atomically(primary, fill) for _ in range(3)]
+    results = [write(primary, fill) for _ in range(3)]
     assert ([each.balance for each in results], primary.notes()) == ([1, 2, 3], [])
 
 
@@ -111,25 +127,21 @@ def test_index_may_have_keys_and_copies_and_lead_to_the_server():
 @pytest.mark.parametrize("filled_by_read", [True, False])
 def test_change_through_a_cache_is_caught(atomic, filled_by_read):
     account = functools.lru_cache(lambda bank, number: bank.accounts[number])
-    _, primary = start(Bank(), has_atomic=atomic)
+    _, primary = start(Bank())
     primary.call(lambda bank: account(bank, 1), filled_by_read, atomic)
     for _ in range(100):
         primary.call(lambda bank: (deposit(bank.accounts[2]), account(bank, 1).balance), False, atomic)
     assert primary.notes() == []
 
-    if atomic:
-        with pytest.raises(pc.PyroError, match=r"changed a record \(Account\) that was kept from an earlier call"):
-            atomically(primary, lambda bank: deposit(account(bank, 1)))
-    else:
-        primary.call(lambda bank: deposit(account(bank, 1)), False)
-        assert "do not cache it" in primary.notes()[0]
+    with pytest.raises(pc.PyroError, match=r"changed a record \(Account\) that was kept from an earlier call"):
+        primary.call(lambda bank: deposit(account(bank, 1)), False, atomic)
 
 
 def test_kept_record_may_be_assigned_again():
-    _, primary = start(Bank(), has_atomic=True)
-    kept = atomically(primary, lambda bank: bank.accounts[1])
+    _, primary = start(Bank())
+    kept = write(primary, lambda bank: bank.accounts[1])
     kept.balance = 10
-    atomically(primary, lambda bank: bank.accounts.update({1: deposit(kept)}))
+    write(primary, lambda bank: bank.accounts.update({1: deposit(kept)}))
     assert balance(primary) == 11
 
 
@@ -165,23 +177,23 @@ class Branches:
 @pytest.mark.parametrize(
     ("undo", "place"),
     [
-        (lambda bank: setattr(bank, "accounts", dict(bank.accounts)), "Branches.accounts"),
+        (lambda bank: setattr(bank, "accounts", {2: 2}), "Branches.accounts"),
         (lambda bank: setattr(bank.north, "holds", {}), "SimpleNamespace.holds"),
         (lambda bank: bank.tenants.update(south={}), "the item 'south'"),
     ],
 )
-def test_atomic_call_puts_no_dict_in_the_place_of_a_table(undo, place):
-    _, primary = start(Branches(), has_atomic=True)
+def test_call_puts_no_dict_in_the_place_of_a_table(undo, place):
+    _, primary = start(Branches())
     for _ in range(2):
         with pytest.raises(pc.PyroError, match=f"{place} is a table"):
-            atomically(primary, undo)
-        atomically(primary, lambda bank: setattr(bank, "accounts", pc.Table(bank.accounts)))
+            write(primary, undo)
+        write(primary, lambda bank: setattr(bank, "accounts", pc.Table(bank.accounts)))
 
 
-def test_other_call_may_go_back_to_a_dict_and_gets_a_note():
-    _, primary = start(Branches(), has_atomic=True)
+def test_call_may_go_back_to_a_dict_and_gets_a_note():
+    _, primary = start(Branches())
     primary.call(lambda bank: setattr(bank, "accounts", dict(bank.accounts)), False)
-    atomically(primary, lambda bank: setattr(bank, "accounts", {2: 2}))
+    write(primary, lambda bank: setattr(bank, "accounts", {2: 2}))
     assert "accounts is stored as a dict" in primary.notes()[0]
     primary.call(lambda bank: setattr(bank, "accounts", pc.Table(bank.accounts)), False)
     assert primary.notes() == []
@@ -216,34 +228,6 @@ def test_entry_that_cannot_be_loaded_commits_no_half_call(monkeypatch, catches):
     assert balance(take_over(leader, Bank())) == 0
 
 
-class InClass:
-    accounts = {}  # noqa: RUF012
-    limits = {"day": 100}  # noqa: RUF012
-
-
-class TableInClass:
-    accounts = pc.Table()
-
-
-def test_state_in_a_class_attribute_gets_a_note():
-    _, primary = start(InClass())
-    primary.call(lambda bank: bank.accounts.setdefault(len(bank.accounts), bank.limits["day"]), False)
-    assert [note.partition(",")[0] for note in primary.notes()] == ["InClass.accounts belongs to the class"]
-
-    assert "belongs to the class" in ReplicaState("bank", TableInClass()).notes()[0]
-    with pytest.raises(TypeError, match="TableInClass.accounts belongs to the class"):
-        ReplicaState("bank", TableInClass(), has_atomic=True)
-
-
-@pytest.mark.parametrize("mapping", [pc.Table, dict])
-def test_read_that_changes_the_object_gets_a_note(mapping):
-    _, primary = start(Bank(mapping))
-    primary.call(lambda bank: bank.index.update(lock=threading.Lock()), True, method="cache")
-    assert primary.notes() == []
-    primary.call(lambda bank: setattr(bank, "reads", 1), True, method="count")
-    assert "Bank.count only reads, but has changed the object" in primary.notes()[0]
-
-
 class LazyBank(Bank):
     @functools.cached_property
     def fees(self):
@@ -251,33 +235,22 @@ class LazyBank(Bank):
 
 
 def test_record_that_a_read_has_put_into_an_attribute_takes_no_atomic_write():
-    _, primary = start(LazyBank(), has_atomic=True)
+    _, primary = start(LazyBank())
     read(primary, lambda bank: bank.fees.balance)
     with pytest.raises(pc.PyroError, match="shares a mutable Account with the rest of the object"):
-        atomically(primary, lambda bank: deposit(bank.fees))
+        write(primary, lambda bank: deposit(bank.fees))
 
 
 def test_cached_record_of_a_plain_state_takes_no_write_after_a_rollback():
     cache = {}
-    _, primary = start(Bank(dict), has_atomic=True)
-    atomically(primary, lambda bank: deposit(cache.setdefault("fees", bank.accounts[1])))
+    _, primary = start(Bank(dict))
+    write(primary, lambda bank: deposit(cache.setdefault("fees", bank.accounts[1])))
     for _ in range(2):
         with pytest.raises(KeyError):
-            atomically(primary, lambda bank: [deposit(bank.accounts[number]) for number in (2, 9)])
-    atomically(primary, lambda bank: deposit(bank.accounts[2]))
+            write(primary, lambda bank: [deposit(bank.accounts[number]) for number in (2, 9)])
+    write(primary, lambda bank: deposit(bank.accounts[2]))
     with pytest.raises(pc.PyroError, match="only a copy now"):
-        atomically(primary, lambda bank: deposit(cache["fees"]))
-
-
-class Holder:
-    holds = []  # noqa: RUF012
-
-
-def test_container_in_the_class_of_a_record_gets_a_note():
-    _, primary = start(Bank())
-    primary.call(lambda bank: bank.accounts.update(ann=Holder()), False)
-    primary.call(lambda bank: bank.accounts["ann"].holds.append(30), False)
-    assert "Holder.holds belongs to the class" in primary.notes()[0]
+        write(primary, lambda bank: deposit(cache["fees"]))
 
 
 OUTSIDE_READS = {
@@ -293,7 +266,7 @@ OUTSIDE_READS = {
 @pytest.mark.parametrize("way", OUTSIDE_READS)
 @pytest.mark.parametrize("atomic", [False, True])
 def test_record_that_is_read_while_no_call_runs_is_a_copy(way, atomic):
-    leader, primary = start(Bank(), has_atomic=atomic)
+    leader, primary = start(Bank())
     table = primary.call(lambda bank: bank.accounts, False, atomic)
     deposit(OUTSIDE_READS[way](table))
     assert table[1].balance == 0
@@ -354,10 +327,10 @@ def test_the_write_after_a_rollback_loads_only_what_it_touches():
     def refuse(bank):
         raise ValueError(bank.accounts[1].balance)
 
-    _, primary = start(LargeBank(), has_atomic=True)
+    _, primary = start(LargeBank())
     with pytest.raises(ValueError) as refusal:  # its traceback keeps the replaced object alive
-        atomically(primary, refuse)
+        write(primary, refuse)
     Counted.loads = 0
-    atomically(primary, lambda bank: deposit(bank.accounts[1]).balance)
+    write(primary, lambda bank: deposit(bank.accounts[1]).balance)
     assert refusal.value.args == (0,)
     assert Counted.loads < 20

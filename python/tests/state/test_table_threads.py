@@ -76,7 +76,7 @@ def slow_reader(monkeypatch):
     ],
 )
 def test_slower_load_does_not_replace_a_change(slow_reader, change, wanted):
-    leader, primary = start(Bank(), has_atomic=True)
+    leader, primary = start(Bank())
 
     def method(bank):
         finish = slow_reader(bank)
@@ -96,7 +96,7 @@ def test_load_that_outlasts_its_call_does_not_enter_the_next(slow_reader):
 
 
 def test_call_whose_saving_raises_anything_is_rolled_back(monkeypatch):
-    _, primary = start(Bank(), has_atomic=True)
+    _, primary = start(Bank())
     with monkeypatch.context() as patched:
         patched.setattr(Misuse, "check_write", lambda *_: 1 / 0)
         with pytest.raises(Pyro5.errors.PyroError, match="rolled back"):
@@ -117,7 +117,7 @@ def frequent_switches():
 def test_calls_count_once_beside_a_thread_that_reads(seed):
     """The calls use a pool of threads too. The reader may fail, as it would over a dict."""
     rng = random.Random(seed)
-    leader, primary = start(Bank(), has_atomic=True)
+    leader, primary = start(Bank())
     wanted, queued = dict.fromkeys(range(ACCOUNTS), 0), []
     latest, is_over, lock = [primary.call(lambda bank: bank, True)], threading.Event(), threading.Lock()
 

@@ -1,261 +1,136 @@
-"""Finds the ways in which a method can change something that is never saved.
+"""Finds the ways in which a call can change something that is never saved.
 
-An atomic call fails for them. Other calls may come from programs that have always worked, as when they only read an
-index, so they get a note in the log and in the status.
+The call that makes such a change fails. What is found at a start or a load gets a note in the log and in the status,
+so that a program always loads the state that it has stored.
 """
 
 from __future__ import annotations
 
 import contextlib
-import enum
-import time
-from collections.abc import Container, Iterator, Mapping, Sequence, Sized
-from typing import Any, NamedTuple
+import inspect
+from collections.abc import Callable, Container
 
 from .._storing._codec import StateCodec, pickle_with
-from .._storing._graph import attributes, reachable
-from .._storing._mutable import MutableRecords, Parts
+from .._storing._mutable import MutableRecords
 from .._storing._notes import Notes
 from .._storing._stored_object import StoredObject
-from .._storing._table import AnyTable, Table, TableNumbers
+from .._storing._table import TableNumbers
+from .._storing._table_entries import EntryCodec, ReadEntry
 from .._storing._table_writeback import Writeback
-from ._arrays import attribute_names, overlapping
-from ._stale import KeptRecords, OmittedAttributes, referred_to_from_outside
-
-_READ_CHECK_INTERVAL = 60.0  # seconds between two checks that a read-only method changes nothing
-_PARTS_PER_SAVE = 1000  # how many parts outside of tables are searched for arrays, on average
-
-
-class _Place(NamedTuple):
-    """An attribute or an item that holds a table."""
-
-    holder: Any
-    key: Any
-    table: AnyTable
-
-    @property
-    def value(self) -> object:
-        return self.holder.get(self.key) if isinstance(self.holder, dict) else getattr(self.holder, self.key, None)
-
-    def __str__(self) -> str:
-        if isinstance(self.holder, dict):
-            return f"the item {self.key!r}"
-        return f"{type(self.holder).__qualname__}.{self.key}"
+from .._upgrading._classes import examine
+from ._arrays import SharedMemory
+from ._caches import Caches
+from ._omitted import Found, OmittedAttributes
+from ._places import TablePlaces
+from ._reads import ReadCheck, Tables, try_pickle
+from ._stale import KeptRecords, referred_to_from_outside
+from ._unsaved import UnsavedData
 
 
 class Misuse:
-    """The checks of one replica. Raises TypeError for a class that cannot work."""
+    """The ``Checks`` of one replica."""
 
-    def __init__(
-        self, initial: object, codec: StateCodec, mutable: MutableRecords, notes: Notes, has_atomic: bool
-    ) -> None:
-        self._codec, self._mutable, self._notes, self._has_atomic = codec, mutable, notes, has_atomic
+    def __init__(self, initial: object, codec: StateCodec, mutable: MutableRecords, notes: Notes) -> None:
+        self._codec, self._mutable, self._notes = codec, mutable, notes
         self._class_name = type(initial).__qualname__
-        self._omitted = OmittedAttributes(type(initial), (StoredObject, Misuse))
-        self._kept = KeptRecords()
-        self._places: list[_Place] = []
-        self._next_read_check: dict[str, float] = {}
-        self._class_attributes = _class_containers(type(initial), attributes(initial), codec)
-        self._watched_classes = 0
-        self._saves_until_search = 0
-        for name, (container, _) in self._class_attributes.items():
-            if type(container) is Table:
-                self._report(self._in_class(name), has_atomic)
+        caches = Caches(codec)
+        self._reads, self._kept = ReadCheck(codec, caches), KeptRecords(caches)
+        self._omitted = OmittedAttributes(initial, codec, mutable, (StoredObject, Misuse))
+        self._unsaved = UnsavedData(initial, codec, notes)
+        self._places = TablePlaces()
+        self._arrays = SharedMemory(codec, notes)
         if codec.has_arrays:  # Calls run on a copy of the initial object, whose arrays are separate already.
-            self._note_shared_memory([initial], pickle_with(initial, None).parts())
+            self._arrays.search([initial], pickle_with(initial, None).parts(), refuses=False)
 
-    def _report(self, problem: str, atomic: bool) -> None:
-        if atomic:
+    @property
+    def may_have_caches(self) -> bool:
+        return self._reads.may_have_caches
+
+    def begin_call(self, obj: object, entries: EntryCodec, method: str, reads: bool) -> None:
+        if entries.read_entries:
+            self._watch_read_entries(obj, entries)
+        self._unsaved.begin_call(method)
+        self._kept.begin_call(method)
+        if self._omitted.may_exist and not reads:
+            self._omitted.begin_write(obj)
+
+    def _check_outside_of_state(self, saved: Callable[[], Container[int]]) -> None:
+        if problem := self._unsaved.end_call():
             raise TypeError(problem)
-        self._notes.add(problem)
-
-    def begin_write(self) -> None:
-        self._kept.begin_call()
-
-    def check_write(self, obj: object, saved: Writeback, atomic: bool) -> None:
-        """Check what a call has left, before it is stored."""
-        touched = [value for value in saved.touched if self._mutable.is_record(value)]
-        changed = self._kept.changed(lambda: saved.owners.keys() | saved.rest_parts.keys())
-        self._kept.remember(touched)
-        if changed:
-            problem = (
-                f"a method of {self._class_name} has changed a record ({type(changed[0]).__qualname__}) that was kept "
+        if (changed := self._kept.changed(saved)) is not None:
+            raise TypeError(
+                f"a method of {self._class_name} has changed a record ({type(changed).__qualname__}) that was kept "
                 "from an earlier call, and that is only a copy now: look it up in each call, and do not cache it"
             )
-            self._report(problem, atomic)
-        if atomic:
-            self._refuse_dict_for_table()
-        self.check_saved(obj, saved, atomic)
 
-    def check_saved(self, obj: object, saved: Writeback, atomic: bool) -> None:
-        self._check_omitted(obj, saved, atomic)
+    def check_write(self, obj: object, saved: Writeback) -> None:
+        self._kept.remember([value for value in saved.touched if self._mutable.is_record(value)])
+        self._check_outside_of_state(lambda: saved.owners.keys() | saved.rest_parts.keys())
+        self._places.check()
+        if self._omitted.may_exist:
+            for name, records in self._omitted.left_by_write(obj, saved).items():
+                self._kept.remember(records)  # The rollback may leave them there.
+                self._omitted.search_anew()
+                raise TypeError(self._in_omitted(name))
         if self._codec.has_arrays:
-            in_entries = {identity: owner.parts[identity] for identity, owner in saved.owners.items()}
-            self._note_shared_memory([obj, *saved.touched], self._rest_to_search(saved) | in_entries)
+            self._arrays.check(obj, saved, is_call=True)
 
-    def _rest_to_search(self, saved: Writeback) -> Parts:
-        """Return the parts outside of tables, or none if they are many and were searched for arrays recently."""
-        if self._saves_until_search:
-            self._saves_until_search -= 1
-            return {}
-        self._saves_until_search = len(saved.rest_parts) // _PARTS_PER_SAVE
-        return saved.rest_parts
+    def check_read(self, obj: object, tables: Tables, entries: EntryCodec, method: str) -> None:
+        read = self._watch_read_entries(obj, entries)
+        self._check_outside_of_state(tuple)
+        self._reads.check(obj, tables, entries, read, method)
 
-    def _note_shared_memory(self, roots: list[object], parts: Parts) -> None:
-        pairs = overlapping(part for _, part in parts.values())
-        if not pairs:
-            return
-        own_classes = set(filter(self._codec.allowed.owns, self._codec.classes))
-        names = attribute_names(roots, own_classes)
-        for one, other in pairs:
-            if id(one) in names and id(other) in names:
-                self._notes.add(
-                    f"arrays in {names[id(one)]} and {names[id(other)]} share memory, but each load separates them: "
-                    "store a copy, or take the view where it is used, as in a property"
-                )
+    def _watch_read_entries(self, obj: object, entries: EntryCodec) -> list[ReadEntry]:
+        """Watch these copies, in case the application keeps them."""
+        read = entries.read_entries.copy()  # A thread may still add one.
+        if records := {id(value): value for _, _, value in read if self._mutable.is_record(value)}:
+            self._kept.remember(records.values())
+            if self._omitted.may_exist:
+                self._note(self._omitted.leading_to(obj, records))
+        return read
 
-    def _check_omitted(self, obj: object, saved: Writeback, atomic: bool) -> None:
-        if not self._omitted.may_exist or not (saved.tables or self._has_atomic):
-            return
-        for name, value in self._omitted.of(obj).items():
-            # A rollback replaces the records outside of tables too, and only __setstate__ could follow that.
-            covers_rest = self._has_atomic and self._codec.initial.outlasts_loads(name, value)
-            if saved.owners or covers_rest or self._omitted.has_records(name):
-                self._check_attribute(obj, name, value, saved, covers_rest, atomic)
+    def undo_call(self) -> None:
+        self._unsaved.end_call()
 
-    def _check_attribute(
-        self, obj: object, name: str, value: object, saved: Writeback, covers_rest: bool, atomic: bool
-    ) -> None:
-        def is_record(identity: int) -> bool:
-            if identity in saved.owners:
-                parts = saved.owners[identity].parts
-            elif covers_rest and identity in saved.rest_parts:
-                parts = saved.rest_parts
-            else:
-                return False
-            return self._mutable.is_record(parts[identity][1]) and not self._mutable.may_be_shared(identity, parts)
+    def is_unchanged(self, obj: object) -> bool:
+        if any(examine(cls).migrates or examine(cls).chooses_state for cls in self._codec.classes):
+            return False  # A load may renew what the pickle does not show.
+        numbers = TableNumbers({})
+        return self._reads.saved is not None and try_pickle(pickle_with, obj, numbers) == self._reads.saved
 
-        insist = atomic and self._omitted.has_records(name)
-        if records := self._omitted.search(obj, name, value, is_record, insist):
-            if atomic:
-                # A rollback leaves the records in the attribute. Later calls must fail only if they change them.
-                self._kept.remember(records.values())
-            else:
-                self._omitted.keep(name, records)
-            self._report(self._in_omitted(name), atomic)
+    def retire(self, obj: object, tables: Tables) -> None:
+        """Watch the records to which something else refers, since they are only copies from now on."""
+        with contextlib.suppress(Exception):  # the call has left something that cannot be pickled
+            parts = [part for _, part in pickle_with(obj, TableNumbers(tables)).parts().values()]
+            kept = referred_to_from_outside(parts, obj)
+            for table in tables.values():
+                kept += [*table._entries.updated.values(), *table._entries.added.values()]
+            records = {id(part): part for part in kept if self._mutable.is_record(part) and not inspect.isroutine(part)}
+            self._omitted.empty_caches(obj, records)
+            self._kept.remember(records.values())
 
     def check_loaded(self, obj: object, saved: Writeback) -> None:
-        """Check what ``__setstate__`` has done with the tables."""
-        if saved.owners:
+        if saved.owners and self._omitted.may_exist:
             self._omitted.search_anew()
-        self.check_saved(obj, saved, atomic=False)
+            found = self._omitted.entries_in(obj, saved)
+            self._kept.indexed = [record for records in found.values() for record in records]
+            self._note(found)
+        if self._codec.has_arrays:
+            self._arrays.check(obj, saved, is_call=False)
 
-    def check_read(self, obj: object, entries: Sequence[Any]) -> None:
-        """Check that a read-only call has kept no records. ``entries`` is a sample of the entries it loaded."""
-        records = {id(value): value for value in entries if self._mutable.is_record(value)}
-        self._kept.remember(records.values())
-        if not records or not self._omitted.may_exist:
-            return
-        for name, value in self._omitted.of(obj).items():
-            if found := self._omitted.search(obj, name, value, records.__contains__):
-                self._omitted.keep(name, found)
-                self._notes.add(self._in_omitted(name))
+    def follow(self, obj: object, tables: Tables, saved: Writeback | None) -> None:
+        self._reads.follow(obj, tables, saved.rest_pickle if saved else None)
+        self._unsaved.follow(obj)
+        self._places.follow(obj, tables)
+        if saved is None:
+            self._kept.indexed = []
 
-    @contextlib.contextmanager
-    def _comparing(self, obj: object, tables: Mapping[int, AnyTable], method: str) -> Iterator[None]:
-        before = _try_pickle(obj, tables)
-        try:
-            yield
-        finally:
-            after = _try_pickle(obj, tables)
-            # If __getstate__ adds a timestamp or a nonce, any two pickles differ, and that shows no change.
-            has_changed = after != before and after == _try_pickle(obj, tables)
-            if has_changed:
-                self._notes.add(
-                    f"{self._class_name}.{method} only reads, but has changed the object, and a failover or a rollback "
-                    "may lose that: change nothing in it, or omit the attribute in __getstate__ if it is a cache"
-                )
-
-    def around_read(
-        self, obj: object, tables: Mapping[int, AnyTable], method: str
-    ) -> contextlib.AbstractContextManager[None]:
-        """Check now and then that a read-only method leaves the object as it was."""
-        now = time.monotonic()
-        if now < self._next_read_check.get(method, now):
-            return contextlib.nullcontext()
-        self._next_read_check[method] = now + _READ_CHECK_INTERVAL
-        return self._comparing(obj, tables, method)
-
-    def before_rollback(self, obj: object, tables: Mapping[int, AnyTable]) -> None:
-        """Watch the records outside of tables to which something else refers. The rollback makes them copies."""
-        if self._has_atomic:
-            with contextlib.suppress(Exception):  # the call has left something that cannot be pickled
-                parts = [part for _, part in pickle_with(obj, TableNumbers(tables)).parts().values()]
-                self._kept.remember(filter(self._mutable.is_record, referred_to_from_outside(parts, obj)))
-
-    def check_class_attributes(self) -> None:
-        """Note containers in class bodies whose size has changed, in the served class and in those of its records."""
-        for cls in self._codec.classes[self._watched_classes :]:
-            self._class_attributes = _class_containers(cls, (), self._codec) | self._class_attributes
-            self._watched_classes += 1
-        for name, (container, size) in self._class_attributes.items():
-            if len(container) != size:
-                self._notes.add(self._in_class(name))
-
-    def follow_tables(self, obj: object, tables: Mapping[int, AnyTable]) -> None:
-        """Note where the object keeps its tables, for the next atomic call."""
-        if not self._has_atomic:
-            return
-        held = {id(place.table) for place in self._places if place.value is place.table}
-        if len(held) != len(self._places) or held != set(map(id, tables.values())):
-            self._places = _places_of(obj, tables)
-
-    def _refuse_dict_for_table(self) -> None:
-        for place in self._places:
-            if isinstance(place.value, dict):
-                raise TypeError(
-                    f"{place} is a table, and the call has put a dict in its place, all of which would be saved at "
-                    "each change: delete entries from the table, or assign pc.Table(...)"
-                )
+    def _note(self, found: Found) -> None:
+        for name in found:
+            self._notes.add(self._in_omitted(name))
 
     def _in_omitted(self, name: str) -> str:
         return (
             f"{self._class_name}.{name} is left out of the state, but refers to records in it, and changes through "
             "it would be lost: keep their keys there, or copies"
         )
-
-    def _in_class(self, name: str) -> str:
-        return f"{name} belongs to the class, so its changes are never saved: if it is state, assign it in __init__"
-
-
-def _class_containers(cls: type, own: Container[str], codec: StateCodec) -> dict[str, tuple[Sized, int]]:
-    """Return the class-level containers that a method can reach through ``self``, each with its size."""
-    internal = "_" if issubclass(cls, enum.Enum) else "__"  # A Flag caches each combination of its members.
-    return {
-        f"{cls.__qualname__}.{name}": (value, len(value))
-        for base in reversed(cls.__mro__)
-        if codec.allowed.owns(base)
-        for name, value in vars(base).items()
-        if isinstance(value, dict | list | set | Table) and name not in own and not name.startswith(internal)
-    }
-
-
-def _places_of(obj: object, tables: Mapping[int, AnyTable]) -> list[_Place]:
-    wanted = set(map(id, tables.values()))
-    places = {id(value): _Place(obj, name, value) for name, value in attributes(obj).items() if id(value) in wanted}
-    if len(places) == len(wanted):
-        return list(places.values())
-
-    # The attributes come first, since the __dict__ of a record would give them a poorer name.
-    for holder in sorted(reachable(obj).values(), key=lambda part: isinstance(part, dict)):
-        for key, value in (holder if isinstance(holder, dict) else attributes(holder)).items():
-            if id(value) in wanted:
-                places.setdefault(id(value), _Place(holder, key, value))
-    return list(places.values())
-
-
-def _try_pickle(obj: object, tables: Mapping[int, AnyTable]) -> bytes | None:
-    try:
-        return pickle_with(obj, TableNumbers(tables)).data
-    except Exception:  # noqa: BLE001 - the next save reports it
-        return None

@@ -12,15 +12,17 @@ import json
 import pickle
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from typing import Any
+from typing import Any, TypeVar
 
 from ._allowlist import Allowed, AllowList, is_record_class
 from ._graph import attributes, reachable
 from ._hooks import UnstableRecord, Upgrader
 from ._initial import InitialObject
-from ._pickling import Loaded, Name, Pickle, describe, reducers
+from ._pickling import Loaded, Name, Pickle, Reducers, describe, reducers
 from ._settings import Settings
 from ._table import AnyTable, Table, TableNumbers
+
+T = TypeVar("T")
 
 _FORMAT = 1
 _VERSIONED_FORMAT = 3  # 2 is the header of a state with tables
@@ -50,6 +52,8 @@ class StateCodec:
         """Whether a pickle with an array of numpy was loaded so far."""
         self.is_taking_over = False
         """Whether the object is being saved as it was loaded, and not after a call."""
+        self.is_after_call = False
+        """Whether the object is being saved after a call, which fails for whatever a load would lose."""
         self._resolvers: dict[str, Resolver] = {}
         self._verified = b"", b""  # the latest pickle that is known to load, and the state with it
         self._verified_revision = 0  # the revision of the upgrader that the header of that state reflects
@@ -63,6 +67,14 @@ class StateCodec:
         self._settings = Settings(initial, self.initial.saved)
         with self._blaming(initial, None, self.initial.local):
             self.upgrader.check_initial(initial, pristine.found)
+
+    def after_call(self, save: Callable[[], T]) -> T:
+        """Save the changes of a call."""
+        self.is_after_call = True
+        try:
+            return save()
+        finally:
+            self.is_after_call = False
 
     def dump(self, obj: object) -> bytes:
         """Return the state of ``obj``. Raises TypeError unless it loads again, and is then the same."""
@@ -250,6 +262,11 @@ class Trials:
         loaded = self.load_bare(pickled)
         self._codec.initial.complete(loaded.value, self._codec.initial.saved)
         return loaded
+
+    @property
+    def reducers(self) -> Reducers:
+        """What a pickle needs for the tables of the object, and of its copies."""
+        return {Table: self._tables.reduce} if self._tables else {}
 
     @property
     def tables(self) -> list[tuple[AnyTable, AnyTable]]:

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
-from contextlib import AbstractContextManager
+from collections.abc import Callable, Mapping
 from pickle import PickleError
 from typing import TYPE_CHECKING, Any, Protocol
 
@@ -49,6 +48,9 @@ class Upgrader(Protocol):
     def check_loaded(self, obj: object, header: Mapping[str, Any], pickled: bytes, tables: TableNumbers | None) -> None:
         """Check the result of ``load``, if another server may have written the state."""
 
+    def tolerates(self, cls: type) -> bool:
+        """Report whether the records of a class may change when they are loaded."""
+
     def random_defaults(self) -> list[str]:
         """Name the new fields to which the latest ``load`` has given values that another load would not."""
 
@@ -91,31 +93,32 @@ class EntryUpgrader(Protocol):
 
 
 class Checks(Protocol):
-    """Watches the calls for misuse. It changes no state, but it may fail an atomic call with a TypeError."""
+    """Watches the calls for changes that would never be saved. It fails such a call with a TypeError."""
 
-    def begin_write(self) -> None:
-        """Called before a call whose changes are saved at once, and not with its batch."""
+    @property
+    def may_have_caches(self) -> bool:
+        """Whether reads may have filled a cached property whose value must not be saved."""
 
-    def check_write(self, obj: object, saved: Writeback, atomic: bool) -> None:
+    def begin_call(self, obj: object, entries: EntryCodec, method: str, reads: bool) -> None:
+        """Called before each call."""
+
+    def check_write(self, obj: object, saved: Writeback) -> None:
         """Check the changes of a call, before they are stored."""
 
-    def before_rollback(self, obj: object, tables: Mapping[int, AnyTable]) -> None:
-        """Called before a call is rolled back."""
+    def check_read(self, obj: object, tables: Mapping[int, AnyTable], entries: EntryCodec, method: str) -> None:
+        """Check that the state is as it was saved."""
 
-    def around_read(self, obj: object, tables: Mapping[int, AnyTable], method: str) -> AbstractContextManager[None]:
-        """Surrounds a read-only call."""
+    def undo_call(self) -> None:
+        """Undo those changes of a failed call that a load does not."""
 
-    def check_read(self, obj: object, entries: Sequence[Any]) -> None:
-        """Follows a read-only call, with some of the entries that it has loaded."""
+    def is_unchanged(self, obj: object) -> bool:
+        """Report whether an object without tables is certainly what a load of its savepoint would give."""
 
-    def check_class_attributes(self) -> None:
-        """Follows every call."""
-
-    def check_saved(self, obj: object, saved: Writeback, atomic: bool) -> None:
-        """Check what is saved between calls."""
+    def retire(self, obj: object, tables: Mapping[int, AnyTable]) -> None:
+        """Called when a load replaces the object."""
 
     def check_loaded(self, obj: object, saved: Writeback) -> None:
-        """Check what ``__setstate__`` has done with the tables."""
+        """Give notes about an object on which no call has run."""
 
-    def follow_tables(self, obj: object, tables: Mapping[int, AnyTable]) -> None:
-        """Learn of the tables that the object has after a save."""
+    def follow(self, obj: object, tables: Mapping[int, AnyTable], saved: Writeback | None) -> None:
+        """Learn that the object has been saved, or else that it has been loaded."""

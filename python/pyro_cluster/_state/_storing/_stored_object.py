@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Callable, Iterable, Iterator
-from typing import Any
+from typing import Any, NoReturn
 
 import Pyro5.errors
 
@@ -30,9 +31,8 @@ Sizes = tuple[int, int, int]
 class StoredObject:
     """A replica's object and its saved state. Not thread-safe. Saving raises TypeError, and loading ValueError.
 
-    An object with tables is saved after each call, and so is any object after an atomic call. That state is the
-    *savepoint*, and a call is rolled back by loading it. Other calls are saved only when the leader asks for the state
-    of their batch. If that fails, the leader rolls the batch back.
+    The object is saved after each call that writes. That state is the *savepoint*. A call is rolled back by loading it,
+    and the leader commits it.
 
     All that this server saves has its ``state_version``, since loading may have converted the records. So a state with
     a lower version is handed back as it has arrived, until a call has written: starting, reading and a call that is
@@ -44,37 +44,30 @@ class StoredObject:
         name: str,
         initial: object,
         codec: StateCodec,
-        new_checks: Callable[[object, StateCodec, MutableRecords, Notes, bool], Checks],
+        new_checks: Callable[[object, StateCodec, MutableRecords, Notes], Checks],
         max_table_bytes: int,
-        has_atomic: bool,
     ) -> None:
         self.rolled_back = False
         """Whether the latest call was undone."""
         self.leader_commits_reads = False
         """Whether the leader acts on ``needs_commit``."""
         self.needs_commit = False
-        """Whether the latest load has drawn random defaults, which must be committed before a read is answered.
-
-        Until a call writes, the state is then the savepoint. A cache that a read fills may be unfit to be committed.
-        """
+        """Whether the latest load has drawn random defaults, which must be committed before a read is answered."""
         self._name, self._limit = name, max_table_bytes
-        self._has_atomic = has_atomic
         self._codec = codec
         self._mutable = MutableRecords(self._codec)
         self._notes = Notes(name, initial, self._codec)
-        self._checks = new_checks(initial, self._codec, self._mutable, self._notes, has_atomic)
+        self._checks = new_checks(initial, self._codec, self._mutable, self._notes)
         self._object: Any = None  # None while it does not match the store
         self._tables: dict[int, AnyTable] = {}
-        self._savepoint: bytes | None = None  # None if a call may have changed the object since it was saved
-        self._after_reads = False
-        # The error of a failed save. It must reach the leader, even if later calls make the object savable again.
-        self._unsavable: TypeError | None = None
+        self._savepoint = b""
+        self._is_as_loaded = False  # the savepoint is still the state that another server may have written
         self._awaits_first_write = False  # the state has arrived with a lower version, and no call has written since
         self._as_arrived: bytes | None = None  # the lower-version state, unless it came as a snapshot and deltas
         self._reset()
         # Even the first member works on a copy, so that it behaves like one that has taken over.
         self._object = self._codec.load(self._codec.dump(initial), check=False)
-        self._save()
+        self._keep(self._prepare_between_calls(limited=True))
         self._notes.follow(self._object)
 
         initial_tables = TableNumbers({})
@@ -96,21 +89,14 @@ class StoredObject:
         """Return what the status should say about the object. Any thread may call this."""
         return self._notes.all()
 
-    def call(self, run: Callable[[Any], Any], reads: bool, atomic: bool = False, method: str = "a method") -> Any:
-        """Run a call, and keep its changes. If it raises, they are rolled back if it is ``atomic``."""
+    def call(self, run: Callable[[Any], Any], reads: bool, atomic: bool = True, method: str = "a method") -> Any:
+        """Run a call, and keep its changes. If it raises, they are rolled back, unless ``atomic`` is false."""
         self.rolled_back = False
-        self._loaded()
+        self._make_savepoint()
         try:
-            if reads:
-                return self._read(run, method)
-            if atomic or self._tables:
-                return self._write(run, atomic)
-            return self._write_unsaved(run)
+            return self._read(run, method) if reads else self._write(run, atomic, method)
         finally:
-            has_written = not reads and not self.rolled_back
-            if has_written:
-                self._end_wait_for_write()
-            self._checks.check_class_attributes()
+            self._entries.read_entries = []  # Saving and checking may have loaded some too.
 
     def rewrite(self) -> dict[str, int]:
         """Rewrite the next entries of the tables, as a call that writes. Return the progress."""
@@ -119,7 +105,7 @@ class StoredObject:
             raise ValueError(f"{self._name} has no pc.Table, and needs no rewrite: each write saves all of its records")
 
         def touch(batch: Batch) -> None:
-            self.call(lambda _: [self._tables[number][key] for number, key in batch], reads=False, atomic=True)
+            self.call(lambda _: [self._tables[number][key] for number, key in batch], reads=False, method="rewrite")
 
         return self._rewrite.step(touch)
 
@@ -136,102 +122,67 @@ class StoredObject:
             self._entries.end()
 
     def _read(self, run: Callable[[Any], Any], method: str) -> Any:
-        self._after_reads = True
+        self._checks.begin_call(self._object, self._entries, method, reads=True)
         try:
-            with self._checks.around_read(self._object, self._tables, method):
-                return self._run(run, reading=True)
+            return self._run(run, reading=True)
         finally:
             for table in self._tables.values():
                 table._entries.updated.clear()
-            read_entries = list(self._entries.read_entries)  # another thread may still add one
-            self._entries.read_entries.clear()
-            self._checks.check_read(self._object, read_entries)
+            try:
+                self._checks.check_read(self._object, self._tables, self._entries, method)
+            except TypeError as problem:
+                self._refuse(problem)
 
-    def _write_unsaved(self, run: Callable[[Any], Any]) -> Any:
-        self._savepoint = None
-        latest_table = Table._latest
-        try:
-            return self._run(run)
-        finally:
-            may_have_table = Table._latest is not latest_table
-            if may_have_table:
-                try:
-                    self._save()
-                except TypeError:
-                    pass  # it fails again when the leader asks for the state
-
-    def _write(self, run: Callable[[Any], Any], atomic: bool) -> Any:
-        self._make_savepoint()
-        self._checks.begin_write()
+    def _write(self, run: Callable[[Any], Any], atomic: bool, method: str) -> Any:
+        if self._checks.may_have_caches:  # They may be unfit to be saved, or hold a copy of an entry.
+            self._open(self._savepoint, check=False)
+        self._checks.begin_call(self._object, self._entries, method, reads=False)
         try:
             result = self._run(run)
         except BaseException:
             if atomic and self._entries.failure is None:
                 self._roll_back()
             else:
-                self._end_call(atomic)
+                self._end_write()
             raise
-        self._end_call(atomic)
+        self._end_write()
         return result
 
-    def _make_savepoint(self) -> None:
-        """Save the changes of earlier calls, so that the next call neither fails for them nor rolls them back."""
-        if self._tables:
-            self._save_after_reads()
-        elif self._savepoint is None:
-            try:
-                self._save()
-            except TypeError as error:
-                self._unsavable = error  # the leader will run the calls of the batch again, one by one
-                raise
-
-    def _save_after_reads(self) -> None:
-        """Save what read-only calls have changed. An object with atomic calls discards it.
-
-        A read may have put a record of a table into an attribute, where a later change to it would miss the table.
-        """
-        if not self._after_reads:
-            return
+    def _end_write(self) -> None:
         try:
-            saved = self._prepare(limited=True)
-        except TypeError:
-            saved = None
-        if saved is None or (self._has_atomic and saved.rest != self._savepoint):
-            self._open(self._savepoint, check=False)
-            return
-        self._checks.check_saved(self._object, saved, atomic=False)
+            if self._entries.failure:  # A method may have caught the error of an entry, after it has changed another.
+                raise self._entries.failure
+            saved = self._codec.after_call(lambda: self._prepare(limited=True))
+            self._checks.check_write(self._object, saved)
+        except Exception as problem:  # noqa: BLE001 - whatever the error is, its caller must find nothing changed
+            self._refuse(problem)
         self._keep(saved)
+        self._end_wait_for_write()
 
-    def _end_call(self, atomic: bool) -> None:
-        # A method may have caught the error of an entry, after it has changed another one.
-        problem: Exception | None = self._entries.failure
-        if problem is None:
-            try:
-                saved = self._prepare(limited=True)
-                self._checks.check_write(self._object, saved, atomic)
-            except Exception as error:  # noqa: BLE001 - whatever the error is, its caller must find nothing changed
-                problem = error
-            else:
-                self._keep(saved)
-                return
+    def _refuse(self, problem: Exception) -> NoReturn:
         self._roll_back()
         raise Pyro5.errors.PyroError(f"the call was rolled back: {problem}") from problem
 
     def _roll_back(self) -> None:
         self.rolled_back = True
-        self._checks.before_rollback(self._object, self._tables)
-        self._open(self._savepoint, check=False)
+        self._checks.undo_call()
+        if self._tables or not self._checks.is_unchanged(self._object):
+            self._open(self._savepoint, check=False)
 
-    def _save(self) -> bytes:
-        """Save the object between calls, and return it without the entries of its tables."""
-        saved = self._prepare(limited=True)
-        self._checks.check_saved(self._object, saved, atomic=False)
-        self._keep(saved)
-        return saved.rest
+    def _make_savepoint(self) -> None:
+        """Replace another version's state as the savepoint, since each load may give a new field another default."""
+        self._loaded()
+        if self._is_as_loaded:
+            self._is_as_loaded = False
+            with contextlib.suppress(TypeError):  # Such an object can still be read, and a write may mend it.
+                self._keep(self._prepare_between_calls(limited=False))
+
+    def _prepare_between_calls(self, limited: bool) -> Writeback:
+        saved = self._prepare(limited)
+        self._checks.check_loaded(self._object, saved)
+        return saved
 
     def _prepare(self, limited: bool) -> Writeback:
-        if self._unsavable is not None:
-            raise TypeError(*self._unsavable.args)
         saved = Writeback(self._loaded(), self._tables, self._codec, self._entries, self._store, self._mutable)
         size = sum(saved.sizes.values())
         if limited and size > self._limit and size > sum(self._store.sizes.values()):
@@ -245,8 +196,8 @@ class StoredObject:
         if saved.tables or self._tables:
             saved.store()
         has_other_tables = saved.tables.keys() != self._tables.keys()
-        self._tables, self._savepoint, self._after_reads = saved.tables, saved.rest, False
-        self._checks.follow_tables(self._object, self._tables)
+        self._tables, self._savepoint, self._is_as_loaded = saved.tables, saved.rest, False
+        self._checks.follow(self._object, self._tables, saved)
         if has_other_tables or self._notes.are_outdated:
             self._notes.follow(self._object)
         if len(saved.rest) > _LARGE_STATE:
@@ -275,29 +226,21 @@ class StoredObject:
         """Return all of the state."""
         if self._awaits_first_write:
             return self._as_arrived or b"".join(self._store.snapshot())
-        rest = self._savepoint if self.needs_commit and self._savepoint else self._save()
-        return self._store.dump() if self._tables else rest
+        self._make_savepoint()
+        return self._store.dump() if self._tables else self._savepoint
 
     def delta(self, delta_id: bytes, committed: bytes) -> bytes | tuple[bytes, bool, Sizes]:
         """Return the changes since the last delta, and whether they are a snapshot; without tables, the state."""
         self._store.confirm(committed)
         if self._awaits_first_write:
             return self._as_arrived or (self._store.send_nothing(delta_id), False, self.sizes())
-        if not self.needs_commit:
-            self._save_batch()
+        self._make_savepoint()
         if not self._tables:
-            assert self._savepoint is not None
             self._reset()
             return self._savepoint
         whole = not self._leader_has_snapshot
         self._leader_has_snapshot = True
         return self._store.send(delta_id, whole), whole, self.sizes()
-
-    def _save_batch(self) -> None:
-        if self._tables:
-            self._save_after_reads()
-        elif self._savepoint is None or self._after_reads:
-            self._save()
 
     def snapshot(self, committed: bytes) -> tuple[bytes, Iterator[bytes]]:
         """Return the latest state that is known to be committed, and its mark."""
@@ -358,16 +301,16 @@ class StoredObject:
 
     def _unload(self) -> None:
         self._retire(self._object, self._tables)
-        self._object, self._tables, self._savepoint, self._unsavable = None, {}, None, None
+        self._object, self._tables = None, {}
 
     def _retire(self, obj: object, tables: dict[int, AnyTable]) -> None:
         if obj is not None:
+            self._checks.retire(obj, tables)
             self._codec.initial.discard(obj)
         _refuse_changes(tables.values(), _REPLACED_TABLE)
 
-    def _open(self, state: bytes | None, check: bool) -> None:
+    def _open(self, state: bytes, check: bool) -> None:
         """Load the object, whose tables are in the store. ``check`` is false for a savepoint."""
-        assert state is not None
         self._unload()
         latest_table = Table._latest
         tables = dict[int, AnyTable]()
@@ -378,20 +321,18 @@ class StoredObject:
             return tables[number]
 
         self._object = self._run(lambda _: self._codec.load(state, open_table, check))
-        self._tables, self._after_reads = tables, False
-        # Another version's state is no savepoint: each load of it may give a new field another default.
-        self._savepoint = None if check else state
+        self._tables, self._savepoint, self._is_as_loaded = tables, state, check
+        self._checks.follow(self._object, tables, None)
         has_touched_entries = False
         if Table._latest is not latest_table:  # __setstate__ and new attributes may have added entries or tables
             self._codec.is_taking_over = True
             try:
-                saved = self._prepare(limited=False)
+                saved = self._prepare_between_calls(limited=False)
             except TypeError as error:
                 self._unload()
                 raise self._codec.cannot_load(error) from error
             finally:
                 self._codec.is_taking_over = False
-            self._checks.check_loaded(self._object, saved)
             self._keep(saved)
             has_touched_entries = bool(saved.touched)
         if check:
@@ -410,7 +351,7 @@ class StoredObject:
         if self._codec.version_of(state) < self._codec.version or self._entries.upgrader.adds_classes():
             return False
         try:
-            saved = self._prepare(limited=False)
+            saved = self._prepare_between_calls(limited=False)
         except TypeError:
             return False  # A commit would fail, and the read with it.
         if not self._codec.upgrader.writer_loads(saved.rest):

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import collections
 import contextlib
 import datetime
 import reprlib
@@ -20,8 +19,11 @@ from ._table_store import Store
 NO_CALL = "a table can be changed only while a call runs, and not by a thread or task that the call has left behind"
 READ_ONLY = "a read_only method or the getter of a property cannot change a table"
 
-_REMEMBERED = 16  # how many of a read-only call's entries are kept for the misuse checks
+_REMEMBERED = 16  # how many of the entries that are only read are kept for the misuse checks
 _KEYS = frozenset({str, bytes, int, bool, type(None), uuid.UUID, datetime.date})
+
+ReadEntry = tuple[Any, bytes, Any]
+"""The key of an entry, its stored bytes, and the value that a call has got."""
 
 
 class EntryCodec:
@@ -40,14 +42,14 @@ class EntryCodec:
         self.refusal: str | None = NO_CALL
         self.failure: ValueError | None = None
         """The error of an entry that the running call could not load."""
-        self.read_entries = collections.deque[Any](maxlen=_REMEMBERED)
-        """The latest entries that a read-only call has loaded. Its tables do not keep those of a scan."""
+        self.read_entries = list[ReadEntry]()
+        """The first entries that were loaded by a read-only call, or by a thread between two calls."""
 
     def begin(self, reading: bool = False) -> None:
         """Let a call, or the ``__setstate__`` of the served object, use the tables."""
         with self.lock:
             self.call, self.reading, self.failure = object(), reading, None
-            self.refusal = READ_ONLY if reading else None
+            self.refusal, self.read_entries = READ_ONLY if reading else None, []
 
     def end(self) -> None:
         with self.lock:
@@ -73,8 +75,8 @@ class EntryCodec:
         except Exception as error:
             self.failure = ValueError(f"cannot load the entry {reprlib.repr(key)} of a table: {describe(error)}")
             raise ValueError(*self.failure.args) from error
-        if self.reading:
-            self.read_entries.append(value)
+        if (self.reading or self.call is None) and len(self.read_entries) < _REMEMBERED:
+            self.read_entries.append((key, stored, value))
         return value
 
     def check_key(self, key: object) -> None:

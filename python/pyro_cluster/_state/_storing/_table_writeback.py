@@ -43,7 +43,7 @@ class Writeback:
     ) -> None:
         self._object, self._entries, self._store, self._mutable = obj, entries, store, mutable
         numbers = TableNumbers(attached)
-        self.rest, self._rest_pickle = codec.dump_with(obj, numbers)
+        self.rest, self.rest_pickle = codec.dump_with(obj, numbers)
         self._rest_parts: Parts | None = None
         self.tables = numbers.found
         """The tables that the object has now."""
@@ -65,7 +65,7 @@ class Writeback:
     @property
     def rest_parts(self) -> Parts:
         if self._rest_parts is None:
-            self._rest_parts = self._rest_pickle.parts()
+            self._rest_parts = self.rest_pickle.parts()
         return self._rest_parts
 
     def _prepare(self, number: int, table: AnyTable, size: int) -> None:

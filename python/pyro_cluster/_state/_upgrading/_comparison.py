@@ -85,7 +85,7 @@ class Comparison:
                 within.append((original, copied))
                 continue
             is_exempt = self._is_exempt(type(original))
-            parts = _paired_parts(original, copied, self._records_within if is_exempt else contents)
+            parts = self._pair(original, copied, self._records_within if is_exempt else contents)
             if parts is None:
                 return f"{reprlib.repr(original)} becomes {reprlib.repr(copied)}"
             if parts:
@@ -94,6 +94,9 @@ class Comparison:
         self._seen.update(seen)
         later += within
         return None
+
+    def _pair(self, original: Any, copied: Any, contents: _Contents) -> _Pairs | None:
+        return _paired_parts(original, copied, contents)
 
     def _is_exempt(self, cls: type) -> bool:
         return self._exempt is not None and is_record_class(cls) and self._exempt(cls)
@@ -191,7 +194,8 @@ def is_cached(cls: type, name: str) -> bool:
     examined = examine(cls)
     if examined.kind == "attrs" and name in slots(cls):  # attrs fills the slot of a cached property in __getattr__
         return hasattr(cls, "__getattr__") and name not in examined.fields
-    return isinstance(inspect.getattr_static(cls, name, None), functools.cached_property)
+    member = inspect.getattr_static(cls, name, None)
+    return isinstance(member, functools.cached_property) or type(member).__name__ == "cached_property"  # as of Django
 
 
 def _declared_contents(value: Any) -> list[Any]:

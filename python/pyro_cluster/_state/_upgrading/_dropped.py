@@ -6,14 +6,14 @@ import collections
 from collections.abc import Collection, Iterable
 from typing import Any
 
-from .._storing._pickling import PROTOCOL, Loaded, Pickle
+from .._storing._pickling import PROTOCOL, Loaded
 from ._classes import examine, held_values
 from ._comparison import is_cached
 from ._stored import named_values, stored_records
 
 
 class DroppedAttributes:
-    """They get a note and no refusal, since a forgotten attribute looks like a cache that is dropped on purpose."""
+    """They get a note, so that their state still loads. ``LostValues`` refuses the calls that would lose a value."""
 
     def __init__(self) -> None:
         self._found: set[tuple[type, str]] = set()
@@ -33,18 +33,11 @@ class DroppedAttributes:
     def note_kept(self, cls: type, names: Iterable[str]) -> None:
         self._kept[cls].update(names)
 
-    def find_in_saved(self, saved: Pickle, copy: Loaded, classes: Collection[type]) -> None:
-        """Compare the records of some classes with their copies."""
-        copies = copy.parts()
-        for position, record in saved.parts().values():
-            if type(record) in classes:
-                self.compare(record, copies[position])
-
     def compare(self, record: object, copy: object) -> None:
         kept = held_values(copy)
         self.note_kept(type(record), kept)
         if missing := held_values(record).keys() - kept.keys():
-            self._add(type(record), missing.intersection(_names_to_store(record)))
+            self._add(type(record), missing.intersection(values_to_store(record)))
 
     def find_in_stored(self, pickled: bytes, loaded: Loaded, classes: Collection[type]) -> None:
         """Search a pickle of any version. An attribute that today's class lacks is left to its migration."""
@@ -61,14 +54,17 @@ class DroppedAttributes:
         self._found.update((cls, name) for name in names if not is_cached(cls, name))
 
     def notes(self) -> list[str]:
-        return sorted(
-            f"{cls.__qualname__}.{name} is stored, but __setstate__ does not restore it, so each load loses its value: "
-            "restore it there, or omit it in __getstate__ if it is a cache"
-            for cls, name in self._found
-        )
+        return sorted(explain_dropped(cls, name) for cls, name in self._found)
 
 
-def _names_to_store(record: Any) -> Iterable[str]:
+def explain_dropped(cls: type, name: str) -> str:
+    return (
+        f"{cls.__qualname__}.{name} is stored, but __setstate__ does not restore it, so each load loses its value: "
+        "restore it there, or omit it in __getstate__ if it is a cache"
+    )
+
+
+def values_to_store(record: Any) -> dict[str, Any]:
     cls: type = type(record)
     if not examine(cls).chooses_state:
         return held_values(record)
@@ -76,4 +72,4 @@ def _names_to_store(record: Any) -> Iterable[str]:
         case _constructor, _arguments, state, *_:
             _style, values = named_values(state)
             return values
-    return ()
+    return {}

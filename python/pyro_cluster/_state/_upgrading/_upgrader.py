@@ -118,6 +118,9 @@ class ClassUpgrader:
         self._adopt(obj, classes, tables, self._excused(written))
         self._writes.examined_size = len(pickled)
 
+    def tolerates(self, cls: type) -> bool:
+        return cls in self._refusals.declared or cls in self._round_trip.tolerated
+
     def random_defaults(self) -> list[str]:
         return self._random.fields
 

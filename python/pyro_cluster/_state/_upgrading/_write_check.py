@@ -13,6 +13,7 @@ from .._storing._hooks import UnstableRecord
 from .._storing._pickling import Loaded, Name, Pickle, describe
 from ._application import Application
 from ._classes import examine
+from ._dropped import explain_dropped
 from ._lost_members import (
     explain_lost_members,
     explain_misplaced_members,
@@ -20,6 +21,7 @@ from ._lost_members import (
     losing_members,
     misplaced_members,
 )
+from ._lost_values import LostValues
 from ._round_trip import Copier
 
 
@@ -38,6 +40,7 @@ class WriteCheck:
     def __init__(self, application: Application) -> None:
         self._application, self._codec = application, application.codec
         self._round_trip, self._refusals = application.round_trip, application.refusals
+        self._lost = LostValues(self._codec)
         self._by_names: dict[tuple[Name, ...], _Classes] = {}
         self._examined_attributes: set[str] = set()
         self.examined_size = 0
@@ -63,7 +66,7 @@ class WriteCheck:
         if not classes.with_hooks:
             return
         if served in classes.migrating:
-            self._application.dropped.compare(obj, copy.value)
+            self._compare(obj, copy.value)
 
         # Saving the copy again would slow each write of an object whose __getstate__ only omits a lock.
         names = set(attributes(obj))
@@ -112,11 +115,21 @@ class WriteCheck:
         suspects = [cls for cls in classes.suspects if cls is not served]
         self._round_trip.check(saved, copy, saved_again, suspects, copier)
         migrating = [cls for cls in classes.migrating if cls is not served]
-        dropped = self._application.dropped
-        may_keep_dropped = any(map(dropped.of, migrating))
+        may_keep_dropped = any(map(self._application.dropped.of, migrating))
         if migrating and (saved_again.data != saved.data or may_keep_dropped):
-            dropped.find_in_saved(saved, copy, migrating)
+            copies = copy.parts()
+            for position, record in saved.parts().values():
+                if type(record) in migrating:
+                    self._compare(record, copies[position])
         return saved_again
+
+    def _compare(self, record: object, copy: object) -> None:
+        """Look for what the ``__setstate__`` of a record has not restored."""
+        cls = type(record)
+        is_checked = self._codec.is_after_call and cls not in self._round_trip.tolerated
+        if is_checked and (name := self._lost.find(record, copy)):
+            self._refusals.refuse(cls, UnstableRecord(cls, explain_dropped(cls, name)))
+        self._application.dropped.compare(record, copy)
 
     def _losing_members(self, saved: Pickle, copy: Loaded, classes: _Classes) -> set[type]:
         hashed = [cls for cls in classes.hashed if cls not in self._application.losing_members]
