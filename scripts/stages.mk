@@ -152,7 +152,7 @@ test-python-states:
 	.cache/python-newest/bin/python python/tests/state/between_pythons.py .cache/python-oldest/bin/python .cache/python-newest/bin/python
 
 .PHONY: test-modes
-test-modes: build venv ## what a Python method and its caller observe, in every mode and with every client (MODES='-k mtls_atomic')
+test-modes: build venv ## what a Python method and its caller observe, in every mode and with every client (MODES='-k mtls_replicated')
 	ALL_MODES=1 scripts/in-memory.sh $(PYTEST) -n 3 python/tests/modes $(MODES)
 
 .PHONY: test-slow-path

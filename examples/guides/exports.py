@@ -12,7 +12,6 @@ class Export:
     result: str | None = None
 
 
-@pc.atomic
 @pc.typed
 class Exports:
     def __init__(self) -> None:

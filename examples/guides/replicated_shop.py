@@ -5,7 +5,6 @@ import logging
 import pyro_cluster as pc
 
 
-@pc.atomic
 class Shop:
     def __init__(self) -> None:
         self.orders: pc.Table[int, str] = pc.Table()

@@ -15,7 +15,6 @@ class Reservation:
     expires: float
 
 
-@pc.atomic
 class Stock:
     def __init__(self) -> None:
         self.available: pc.Table[str, int] = pc.Table({"tea": 100})

@@ -12,7 +12,6 @@ class Account:
     balance: Decimal
 
 
-@pc.atomic
 @pc.typed
 class Bank:
     def __init__(self) -> None:

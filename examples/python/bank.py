@@ -6,7 +6,6 @@ from decimal import Decimal
 import pyro_cluster as pc
 
 
-@pc.atomic  # a call that raises changes nothing
 @pc.typed  # arguments and results arrive as their hints say
 class Bank:
     def __init__(self) -> None:

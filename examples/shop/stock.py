@@ -7,7 +7,6 @@ import telemetry
 from pyro_cluster import otel
 
 
-@pc.atomic
 class Stock:
     def __init__(self) -> None:
         self.items = {"tea": 100}

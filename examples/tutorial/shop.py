@@ -12,7 +12,6 @@ class Order:
     items: dict[str, int]
 
 
-@pc.atomic
 @pc.typed
 class Shop:
     def __init__(self) -> None:

@@ -31,7 +31,6 @@ SERVERS = 3
 serving = contextlib.ExitStack()  # keeps the server of this process open
 
 
-@pc.atomic
 @pc.typed
 class Bank:
     def __init__(self) -> None:

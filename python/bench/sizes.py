@@ -1,4 +1,4 @@
-"""Compares the time of an atomic deposit to a dict and to a pc.Table, by the number of accounts.
+"""Compares the time of a deposit to a dict and to a pc.Table, by the number of accounts.
 
 No node runs, so the times lack the commit, which grows with the dict too.
 """
@@ -16,7 +16,6 @@ SIZES = 100, 1_000, 4_000, 10_000
 CALLS = 50
 
 
-@pc.atomic
 @pc.typed
 class Bank:
     def __init__(self, accounts: MutableMapping[str, Decimal]) -> None:

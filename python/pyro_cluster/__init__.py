@@ -9,8 +9,8 @@ clients find the servers by name. Programs import the package as `pc`.
   The marks `read_only` and `idempotent` let a proxy repeat such a call by itself.
 - **Serve an object:** `serve` blocks, and `Server` works in the background. `current_call` describes the call that a
   method serves, and `typed` makes values arrive as their type hints say.
-- **Keep state:** `serve(..., replicated=True)` makes the state survive its servers. `atomic` makes calls transactions,
-  and a `Table` holds many records.
+- **Keep state:** `serve(..., replicated=True)` makes the state survive its servers. Each call is a transaction,
+  unless `atomic` says otherwise, and a `Table` holds many records.
 - **Coordinate programs:** `Cluster.lock` and `Cluster.elect` return a `Lock`, and `Cluster.lease` a `Lease`.
 - **Send events and jobs:** `Cluster.publish` stores an event, and `Cluster.broadcast` sends one to the present
   subscribers. `Cluster.subscribe` returns a `Stream` of `Event`, and `work` runs a function for each job.

@@ -26,7 +26,7 @@ def read_only(method: F) -> F:
     """Declare that a method changes nothing, so that a call whose reply is lost is sent again.
 
     The caller then sees a result where it would otherwise get `OutcomeUnknown`. A replicated object also runs such a
-    method without a commit, so whatever the method changes there is not saved.
+    method without a commit, and fails a call that changes the object.
 
     Put the mark on the served class. In the class that a client passes to `Cluster.proxy`, it counts only for stock
     Pyro5 servers. All members of a group must have the same marks. `docs/retries.md` is the guide.

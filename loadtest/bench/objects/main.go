@@ -81,9 +81,7 @@ func run(ctx context.Context, args []string) error {
 				{banks.Peer, &restate{settings: s, keys: 10_000}},
 				{"10 accounts", &bank{settings: s, accounts: 10}},
 				{"a million", &bank{settings: s, accounts: 1_000_000}},
-				{"a million, atomic", &bank{settings: s, accounts: 1_000_000, options: []string{"atomic"}}},
 				{"dict of 1 MiB", &bank{settings: s, accounts: accountsInMiB, options: []string{"dict"}}},
-				{"dict, atomic", &bank{settings: s, accounts: accountsInMiB, options: []string{"dict", "atomic"}}},
 			},
 		} {
 			for _, sys := range systems {

@@ -35,7 +35,7 @@ func TestRoundOfPyroCluster(t *testing.T) {
 			t.Errorf("mode %q: %v", mode, err)
 		}
 	}
-	if err := s.round(t.Context(), "bank", &bank{settings: s, accounts: 100, options: []string{"atomic"}}, &measure.Table{Progress: io.Discard}); err != nil {
+	if err := s.round(t.Context(), "bank", &bank{settings: s, accounts: 100}, &measure.Table{Progress: io.Discard}); err != nil {
 		t.Errorf("bank: %v", err)
 	}
 }

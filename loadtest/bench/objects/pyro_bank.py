@@ -1,4 +1,4 @@
-"""A bank, as a replica. Usage: pyro_bank.py NODES [dict] [atomic]"""
+"""A bank, as a replica. Usage: pyro_bank.py NODES [dict]"""
 
 import dataclasses
 import os
@@ -36,9 +36,6 @@ class Bank:
     def pid(self) -> int:
         return os.getpid()
 
-
-if "atomic" in sys.argv[2:]:
-    pc.atomic(Bank)
 
 with pc.Server("bank", Bank(), replicated=True, cluster=sys.argv[1], host="127.0.0.1") as server:
     server.ready.wait()

@@ -33,15 +33,14 @@ class Till:
         self.amounts.append(amount)
         return sum(self.amounts)
 
+    @pc.atomic(False)
     def add_and_fail(self):
         self.add(100)
         raise LookupError("sold out")
 
-    @pc.atomic
     def fail_atomically(self):
         self.add_and_fail()
 
-    @pc.atomic
     def unsendable(self):
         self.add(1000)
         return threading.Lock()

@@ -18,7 +18,7 @@ class Place(NamedTuple):
     read: str = ""  # how a method reads the number, if not by ``number``
     after_change: str = ""
     named: str = "X"  # what a refusal must mention
-    is_in_state: bool = True  # If not, a thread's change looks like the renewal of a setting, and only gets a note.
+    noted: tuple = ()  # the ways that only get a note, since they look like a renewed setting or a statistic
 
 
 SOUND_PLACES = {
@@ -60,13 +60,13 @@ SOUND_PLACES = {
 }
 
 UNSOUND_PLACES = {
-    "dict of the class": Place("self.X['a']", body="X = {'a': 0}", is_in_state=False),
-    "nested list of the class": Place("self.X['a'][0]", body="X = {'a': [0]}", is_in_state=False),
-    "record of the class": Place("self.X.number", body="X = Record()", is_in_state=False),
-    "table of the class": Place("self.X['a']", body="X = pc.Table({'a': 0})", is_in_state=False),
-    "number of the class": Place("type(self).X", body="X = 0", is_in_state=False),
+    "dict of the class": Place("self.X['a']", body="X = {'a': 0}", noted=("thread",)),
+    "nested list of the class": Place("self.X['a'][0]", body="X = {'a': [0]}", noted=("thread",)),
+    "record of the class": Place("self.X.number", body="X = Record()", noted=("thread",)),
+    "table of the class": Place("self.X['a']", body="X = pc.Table({'a': 0})", noted=("thread",)),
+    "number of the class": Place("type(self).X", body="X = 0", noted=("thread", "read", "property")),
     "list of a record's class": Place(
-        "self.X_holder.X[0]", "self.X_holder = X_Holder()", module="class X_Holder: X = [0]", is_in_state=False
+        "self.X_holder.X[0]", "self.X_holder = X_Holder()", module="class X_Holder: X = [0]", noted=("thread",)
     ),
     "index of entries": Place(
         "self.X.setdefault('a', self.X_table['a']).number",
@@ -84,7 +84,7 @@ UNSOUND_PLACES = {
     ),
     "reset at each load": Place("self.X['a']", "self.X = {'a': 0}", on_load="self.X = {'a': 0}"),
     "forgotten at each load": Place(
-        "self.X['a']", "self.X = {'a': 0}", on_load="vars(self).pop('X', None)", is_in_state=False
+        "self.X['a']", "self.X = {'a': 0}", on_load="vars(self).pop('X', None)", noted=("thread",)
     ),
     "entry that is reset at each load": Place(
         "self.X_table['a'].X",

@@ -36,7 +36,7 @@ class Mode(NamedTuple):
 
     @property
     def is_replicated(self):
-        return self.kind in ("replicated", "atomic")
+        return self.kind in ("replicated", "nonatomic")
 
     @property
     def is_typed(self):
@@ -49,7 +49,7 @@ class Mode(NamedTuple):
 
 _AXES = Mode(
     credentials=("secrets", "mtls"),
-    kind=("group", "limited", "standby", "replicated", "atomic"),
+    kind=("group", "limited", "standby", "replicated", "nonatomic"),
     methods=("def", "async"),
     typing=("untyped", "typed"),
     interception=("bare", "intercepted"),

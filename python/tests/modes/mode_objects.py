@@ -227,6 +227,6 @@ def class_for(mode):
     globals()[mode.name] = cls  # A replicated object is stored under the name of its class.
     if mode.is_typed:
         pc.typed(cls)
-    if mode.kind == "atomic":
-        pc.atomic(cls)
+    if mode.kind == "nonatomic":
+        pc.atomic(False)(cls)
     return cls

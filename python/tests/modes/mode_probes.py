@@ -83,7 +83,7 @@ def check_context(client, seen, **otherwise):
 
 
 def check_change_of_failed_call(client, key):
-    is_kept = client.mode.kind != "atomic"  # state.md
+    is_kept = client.mode.kind != "replicated"  # state.md
     assert client.call("take", key) == is_kept
 
 

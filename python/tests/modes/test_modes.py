@@ -17,7 +17,7 @@ from runtimes import loop_in_thread
 SAMPLE = [
     Mode("secrets", "group", "def", "typed", "bare", "threaded"),
     Mode("secrets", "limited", "async", "untyped", "bare", "threaded"),
-    Mode("secrets", "atomic", "def", "untyped", "intercepted", "threaded"),
+    Mode("secrets", "nonatomic", "def", "untyped", "intercepted", "threaded"),
     Mode("mtls", "standby", "async", "untyped", "intercepted", "aio"),
     Mode("mtls", "replicated", "async", "typed", "bare", "threaded"),
 ]

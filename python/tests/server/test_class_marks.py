@@ -25,7 +25,7 @@ def test_marks_survive_a_decorator_that_rebuilds_the_class(rebuild):
 
     for cls in Bank, Branch:
         interface = Interface.of(cls)
-        assert interface.atomic == interface.signatures.keys() == {("deposit", "deposit")}
+        assert (interface.atomic, [*interface.signatures]) == ({"deposit": True}, [("deposit", "deposit")])
         assert [*interface.methods, *interface.properties] == ["deposit"]
 
 
@@ -44,7 +44,7 @@ def test_marks_are_no_members_of_a_protocol():
 
     assert issubclass(Unrelated, Banking)
     interface = Interface.of(Banking)
-    assert interface.atomic == interface.signatures.keys() == {("deposit", "deposit")}
+    assert (interface.atomic, [*interface.signatures]) == ({"deposit": True}, [("deposit", "deposit")])
 
 
 @dataclasses.dataclass

@@ -76,8 +76,8 @@ class TypedShop(Shop):
         return 1
 
 
-@pc.atomic
-class AtomicShop(Shop):
+@pc.atomic(False)
+class KeepingShop(Shop):
     pass
 
 
@@ -200,7 +200,7 @@ def test_it_is_an_ordinary_exception_in_a_stream(cluster, serve, method, interce
     pytest.raises(pc.Unavailable, next, items).match("no database")
 
 
-@pytest.mark.parametrize(("cls", "runs"), [(Shop, 2), (AtomicShop, 0)])
+@pytest.mark.parametrize(("cls", "runs"), [(KeepingShop, 2), (Shop, 0)])
 def test_it_is_an_ordinary_exception_in_a_replicated_object(cluster, serve, cls, runs):
     proxy = cluster.proxy(serve(cls(), replicated=True, interceptors=[passive]).name)
     pytest.raises(pc.Unavailable, proxy.order)

@@ -75,6 +75,12 @@ def test_constants_and_what_is_no_data_stay_allowed(value, use):
     assert not server.notes
 
 
+def test_number_that_reads_count_up_gets_a_note():
+    server = Deployment(PROGRAM.format(holder="Shop", value="0"), "dict")
+    assert [server.read("setattr(Shop, 'shared', Shop.shared + 1) or Shop.shared") for _ in range(2)] == [1, 2]
+    assert "Shop.shared belongs to the class" in server.notes
+
+
 def test_change_between_calls_gets_a_note_and_fails_no_call():
     server = Deployment(PROGRAM.format(holder="Shop", value="{}"), "dict")
     server.read("Shop.shared")["rate"] = 2

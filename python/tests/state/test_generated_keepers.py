@@ -113,7 +113,7 @@ def random_numbers(rng, places, ways):
 
 
 def ways_for(place, ways):
-    return [way for way in ways if way != "thread" or PLACES[place].is_in_state]
+    return [way for way in ways if way not in PLACES[place].noted]
 
 
 @pytest.mark.parametrize("place", PLACES)

@@ -54,8 +54,8 @@ class Misuse:
         if self._omitted.may_exist and not reads:
             self._omitted.begin_write(obj)
 
-    def _check_outside_of_state(self, saved: Callable[[], Container[int]]) -> None:
-        if problem := self._unsaved.end_call():
+    def _check_outside_of_state(self, saved: Callable[[], Container[int]], reads: bool) -> None:
+        if problem := self._unsaved.end_call(reads):
             raise TypeError(problem)
         if (changed := self._kept.changed(saved)) is not None:
             raise TypeError(
@@ -65,7 +65,7 @@ class Misuse:
 
     def check_write(self, obj: object, saved: Writeback) -> None:
         self._kept.remember([value for value in saved.touched if self._mutable.is_record(value)])
-        self._check_outside_of_state(lambda: saved.owners.keys() | saved.rest_parts.keys())
+        self._check_outside_of_state(lambda: saved.owners.keys() | saved.rest_parts.keys(), reads=False)
         self._places.check()
         if self._omitted.may_exist:
             for name, records in self._omitted.left_by_write(obj, saved).items():
@@ -77,7 +77,7 @@ class Misuse:
 
     def check_read(self, obj: object, tables: Tables, entries: EntryCodec, method: str) -> None:
         read = self._watch_read_entries(obj, entries)
-        self._check_outside_of_state(tuple)
+        self._check_outside_of_state(tuple, reads=True)
         self._reads.check(obj, tables, entries, read, method)
 
     def _watch_read_entries(self, obj: object, entries: EntryCodec) -> list[ReadEntry]:

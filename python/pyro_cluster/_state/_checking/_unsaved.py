@@ -46,7 +46,8 @@ class _Watch:
 class UnsavedData:
     """Watches the attributes of classes, and those of the object that are stored and that ``__setstate__`` forgets.
 
-    What is seen to change between calls, as by a thread or a load, gets a note. No call can be blamed for it after that.
+    What a thread or a load changes between calls gets a note, and so does a number that reads count up. No call is
+    blamed for it after that.
     """
 
     def __init__(self, initial: object, codec: StateCodec, notes: Notes) -> None:
@@ -115,12 +116,11 @@ class UnsavedData:
         for watch in self._watches:
             if not watch.snapshot.is_current():
                 for problem in watch.snapshot.changed_roots():
-                    if self._counts(watch.roots.pop(problem)):
-                        self._notes.add(problem)
+                    self._give_up(watch, problem)
                 self._renew(watch)
         self._method, self._cost = method, perf_counter() - start
 
-    def end_call(self) -> str | None:
+    def end_call(self, reads: bool = False) -> str | None:
         """Undo what the call has changed, and say why."""
         method, self._method = self._method, None
         if method is None:
@@ -128,22 +128,29 @@ class UnsavedData:
         start, problems = perf_counter(), []
         for watch in self._watches:
             if not watch.snapshot.is_current():
-                problems += self._undo(watch)
+                problems += self._undo(watch, reads)
         if problems:
             self._budget.distrust(method)
             return problems[0]
         self._budget.spend(method, self._cost + perf_counter() - start)
         return None
 
-    def _undo(self, watch: _Watch) -> list[str]:
-        changed = watch.snapshot.changed_roots()
-        problems = [problem for problem in changed if self._counts(watch.roots[problem])]
+    def _undo(self, watch: _Watch, reads: bool) -> list[str]:
+        problems = []
+        for problem in watch.snapshot.changed_roots():
+            attribute = watch.roots[problem]
+            is_statistic = reads and type(getattr(attribute.holder, attribute.name, None)) in (int, float)
+            if self._counts(attribute) and not is_statistic:
+                problems.append(problem)
+            else:
+                self._give_up(watch, problem)
         watch.snapshot.restore(problems)
-        if not problems:
-            for other in changed:
-                del watch.roots[other]
         self._renew(watch)
         return problems
+
+    def _give_up(self, watch: _Watch, problem: str) -> None:
+        if self._counts(watch.roots.pop(problem)):
+            self._notes.add(problem)
 
     def _counts(self, attribute: Attribute) -> bool:
         """Report whether an attribute belongs to the object, or to a class of the state."""

@@ -51,7 +51,6 @@ class Table(MutableMapping[K, V]):
 
     Example:
         ```python
-        @pc.atomic
         class Bank:
             def __init__(self) -> None:
                 self.accounts: pc.Table[str, Account] = pc.Table()
