@@ -52,6 +52,7 @@ from ._lane import Lane
 from ._request import enter, part_of
 from ._runner import frozen
 from ._stats import EXCEPTION, NOT_EXECUTED, OK, SLOW, STATS, Totals
+from ._turns import has_own_thread
 
 log = logging.getLogger("pyro_cluster.serve")
 
@@ -114,6 +115,7 @@ class Dispatcher:
         cancel_abandoned: bool = False,
         replicated: bool = False,
         own_capacities: Mapping[str, Capacity] | None = None,
+        limits_oneway: bool = True,
     ) -> None:
         extra = extra or {}
         if clash := extra.keys() & (interface.methods.keys() | interface.properties.keys()):
@@ -136,6 +138,7 @@ class Dispatcher:
         self.capacity = capacity or Capacity(None)
         self._own_capacities = dict(own_capacities or {})
         self.capacities = {self.capacity, *self._own_capacities.values()}
+        self._oneway_capacity = None if limits_oneway else Capacity(None)
         self.has_limit = any(each.limit is not None for each in self.capacities)
         self.limits_concurrency = replicated or self.has_limit
         self._interceptors = interceptors
@@ -329,6 +332,8 @@ class Dispatcher:
         """Run a call that the ACL allows. Its worker is freed only when the next call cannot change its outcome."""
         runs_on_loop = caller.is_lane and cast(Lane, caller).make_way(member)
         capacity = self._own_capacities.get(member, self.capacity)  # capacity_of, without the cost of a call
+        if self._oneway_capacity and has_own_thread():
+            capacity = self._oneway_capacity
         capacity.acquire(call, caller, mid_batch)
         if runs_on_loop:
             raise MovedToLoop(call, member, operation)

@@ -43,7 +43,7 @@ from ._runner import Runner
 from ._shutdown import Shutdown
 from ._signals import run_until_signal
 from ._tls import choose_tls
-from ._turns import Turns, is_multiplex
+from ._turns import Turns, has_own_thread, is_multiplex
 from ._unsaved_tables import refuse_tables
 
 log = logging.getLogger("pyro_cluster.serve")
@@ -129,8 +129,8 @@ def serve(
         max_concurrency: The number of calls that run at a time. Further calls go to other members or wait, and are
             refused if they would miss their deadline. It does not cover streams: the body of a generator runs beside
             other calls, even with a limit of 1. To limit streams, use `max_concurrency_of`. By default there is no
-            limit. With `PYRO_SERVERTYPE=multiplex` it is 1, and also covers each step of a stream. This excludes
-            `replicated`.
+            limit. With `PYRO_SERVERTYPE=multiplex` it is 1, and covers each step of a stream, but no one-way call.
+            This excludes `replicated`.
         max_connections: The number of open connections, beyond which a new one replaces the one that has been idle
             longest. The default is 10,000.
         max_request_bytes: The size in bytes above which a request is refused. The default is Pyro5's
@@ -310,6 +310,7 @@ class Server:
         if not replicated:
             refuse_tables(obj, servers=(Server, Replica))
         self._turns = Turns() if is_multiplex() else None
+        self._limits_oneway = not is_multiplex() or max_concurrency is not None
         self._shutdown: Shutdown | None = None
 
     def start(self) -> None:
@@ -446,6 +447,7 @@ class Server:
             cancel_abandoned=self._options.cancel_abandoned,
             replicated=replica is not None,
             own_capacities=capacities_by_method(self._method_limits, self._options.max_abandoned),
+            limits_oneway=self._limits_oneway,
         )
 
     def _on_loop(self, dispatcher: Dispatcher) -> OnLoop | None:
@@ -465,7 +467,7 @@ class Server:
 
     def _run(self, operation: Operation) -> Any:
         _SERVING.set(self)  # _as_own_method would do the same, at the cost of another layer in each call.
-        if self._turns:
+        if self._turns and not has_own_thread():
             return self._turns.take(self._runner.run, operation, self._object)
         return self._runner.run(operation, self._object)
 

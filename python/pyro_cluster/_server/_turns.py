@@ -8,6 +8,8 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 import Pyro5
+from Pyro5.callcontext import current_context
+from Pyro5.protocol import FLAGS_BATCH, FLAGS_ONEWAY
 
 from ._runner import frozen
 
@@ -15,6 +17,12 @@ from ._runner import frozen
 def is_multiplex() -> bool:
     """Report whether stock Pyro5 would run one call at a time here, on which the class may rely."""
     return "multiplex" in (os.environ.get("PYRO_SERVERTYPE"), Pyro5.config.SERVERTYPE)
+
+
+def has_own_thread() -> bool:
+    """Report whether the running call is one-way. Stock Pyro5 runs that beside the others, so that they can stop it."""
+    flags = current_context.msg_flags
+    return bool(flags & FLAGS_ONEWAY) and not flags & FLAGS_BATCH
 
 
 class Turns:

@@ -6,7 +6,7 @@ import time
 import uuid
 from concurrent.futures import ThreadPoolExecutor
 
-import Pyro5
+import Pyro5.api
 import pyro_cluster as pc
 import pytest
 from things import BOUND
@@ -52,6 +52,27 @@ def test_calls_and_streams_take_turns(monkeypatch, cluster, source):
 
     with pc.Server(name, Meter(), cluster=cluster), ThreadPoolExecutor(4) as pool:
         assert list(pool.map(readings, range(4))) == [{channel} for channel in range(4)]
+
+
+def test_a_one_way_call_runs_beside_the_others(monkeypatch, cluster):
+    monkeypatch.setenv("PYRO_SERVERTYPE", "multiplex")
+    both, has_begun = threading.Barrier(2), threading.Event()
+
+    class Motor:
+        @Pyro5.api.oneway
+        def run(self):
+            has_begun.set()
+            both.wait(BOUND)
+
+        def stop(self):
+            both.wait(BOUND)
+
+    name = f"motor.{uuid.uuid4().hex}"
+    with pc.Server(name, Motor(), cluster=cluster):
+        cluster.proxy(name).run()
+        assert has_begun.wait(BOUND)
+        cluster.proxy(name).stop()
+    assert not both.broken
 
 
 def test_calls_of_the_threaded_type_overlap(monkeypatch, cluster):

@@ -8,6 +8,7 @@ import random
 import Pyro5.api
 import pyro_cluster as pc
 import pytest
+from deployments import Deployment
 from pyro_cluster._state._replica_state import ReplicaState
 from pyro_cluster.testing import LocalReplica
 from table_leader import Leader, read, start, take_over
@@ -53,6 +54,37 @@ def test_call_with_an_unsavable_state_fails_alone(atomic):
         primary.call(lambda shelves: shelves.spoil("count", "a", 0, 7), False, atomic)
     leader.commit(*leader.collect(primary))
     assert read(take_over(leader, Shelves(dict)), lambda shelves: shelves.count) == 5
+
+
+OMITTING = """
+import threading
+class Shop:
+    def __init__(self, mapping):
+        self.accounts = mapping()
+    def __getstate__(self):
+        return {{"accounts": self.accounts}}
+    def __setstate__(self, state):
+        vars(self).update(state, omitted={})
+"""
+
+
+@pytest.mark.parametrize(("mapping", "change"), [("dict", "pass"), ("table", "shop.accounts[0] = 1")])
+def test_call_that_has_changed_only_tables_leaves_the_object_in_place(mapping, change):
+    server = Deployment(OMITTING.format("threading.Lock()"), mapping)
+    before = server.read("shop")
+    with pytest.raises(ZeroDivisionError):
+        server.write(f"{change}; 1 / 0")
+    assert server.read("shop") is before
+    assert not server.read("list(shop.accounts)")
+
+
+@pytest.mark.parametrize("mapping", ["dict", "table"])
+@pytest.mark.parametrize(("value", "change"), [("set()", "|= {1}"), ("0", "+= 1")])
+def test_rollback_renews_omitted_data(mapping, value, change):
+    server = Deployment(OMITTING.format(value), mapping)
+    with pytest.raises(ZeroDivisionError):
+        server.write(f"shop.omitted {change}; 1 / 0")
+    assert not server.read("shop.omitted")
 
 
 class Bank:

@@ -57,6 +57,7 @@ CHANGES = {
     "field of a model": ("Model()", "setattr({}, 'balance', 1)"),
     "missing key": ("collections.defaultdict(list)", "{}['new'].append(1)"),
     "value beside a timestamp": ("Unstamped()", "{}.counts.update(new=1)"),
+    "missing key with a random default": ("collections.defaultdict(Account)", "setattr({}['new'], 'balance', 1)"),
     "setdefault": ("{}", "{}.setdefault('new', [])"),
     "member of a set": ("{(1, 2)}", "({0}.pop(), {0}.add((1, 3)))"),
     "order of an OrderedDict": ("collections.OrderedDict(a=1, b=2)", "{}.move_to_end('a')"),

@@ -28,6 +28,7 @@ CHANGES = {
     "counter": ("collections.Counter(a=1)", "{}.shared.update('ab')"),
     "defaultdict": ("collections.defaultdict(list)", "{}.shared['ann'].append(1)"),
     "deque": ("collections.deque([1], maxlen=1)", "{}.shared.append(2)"),
+    "subclass": ("type('Rates', (dict,), {})(ann=1)", "{}.shared['ann'] = 2"),
     "record": ("Limits()", "{}.shared.daily = 5"),
     "table": ("pc.Table()", "{}.shared[1] = 1"),
     "number": ("1", "{}.shared += 1"),
@@ -75,10 +76,19 @@ def test_constants_and_what_is_no_data_stay_allowed(value, use):
     assert not server.notes
 
 
+def test_container_that_is_set_up_on_first_use_is_a_constant_from_then_on():
+    server = Deployment(PROGRAM.format(holder="Shop", value="None"), "dict")
+    server.write("Shop.shared = [1]")
+    with pytest.raises(pc.PyroError, match="Shop.shared belongs to the class"):
+        server.write("Shop.shared.append(2)")
+
+
 def test_number_that_reads_count_up_gets_a_note():
     server = Deployment(PROGRAM.format(holder="Shop", value="0"), "dict")
     assert [server.read("setattr(Shop, 'shared', Shop.shared + 1) or Shop.shared") for _ in range(2)] == [1, 2]
     assert "Shop.shared belongs to the class" in server.notes
+    with pytest.raises(pc.PyroError, match="Shop.shared belongs to the class"):
+        server.write("Shop.shared += 1")
 
 
 def test_change_between_calls_gets_a_note_and_fails_no_call():

@@ -50,7 +50,7 @@ def test_attribute_that_only_a_method_assigns_fails_its_call(mapping):
 LOADING = """
 class {}:
     def __init__(self, mapping=dict):
-        self.accounts, self.names, self.value = mapping(), ["ann"], []
+        self.accounts, self.names, self.value, self.is_done = mapping(), ["ann"], [], True
     def __setstate__(self, state):
         vars(self).update(state)
         self.value = {}
@@ -67,6 +67,7 @@ class {}:
         ("[each for each in self.value if each != 'Joe']", False),
         ("tuple(self.value)", False),
         ("sorted(self.names)", False),
+        ("[] if self.is_done else self.value", False),
     ],
 )
 def test_setstate_may_convert_or_derive_a_value_but_not_reset_it(mapping, holder, loaded, is_reset):

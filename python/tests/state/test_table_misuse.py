@@ -1,6 +1,8 @@
 """Changes that would be acknowledged and never saved: the call that makes one fails."""
 
 import functools
+import queue
+import threading
 import types
 from concurrent.futures import ThreadPoolExecutor
 
@@ -63,7 +65,7 @@ def test_what_a_failed_call_has_left_in_an_index_takes_no_write(mapping):
     initial.index["limit"] = 5  # An index that is empty at the start would be emptied.
     _, primary = start(initial)
     with pytest.raises(pc.PyroError):
-        write(primary, LEAKS["record"])
+        write(primary, lambda bank: (deposit(bank.accounts[2]), LEAKS["record"](bank)))
     with pytest.raises(pc.PyroError, match="only a copy now"):
         write(primary, lambda bank: deposit(bank.index["ann"]))
 
@@ -135,6 +137,18 @@ def test_change_through_a_cache_is_caught(atomic, filled_by_read):
 
     with pytest.raises(pc.PyroError, match=r"changed a record \(Account\) that was kept from an earlier call"):
         primary.call(lambda bank: deposit(account(bank, 1)), False, atomic)
+
+
+def test_record_may_wait_in_an_omitted_queue_or_pool():
+    _, primary = start(Bank(dict))
+    may_end = threading.Event()
+    with ThreadPoolExecutor(1) as pool:
+        pool.submit(may_end.wait, 60)
+        write(primary, lambda bank: bank.index.update(pool=pool, queue=queue.Queue()))
+        write(primary, lambda bank: pool.submit(repr, deposit(bank.accounts[1])))
+        write(primary, lambda bank: bank.index["queue"].put(deposit(bank.accounts[1])))
+        may_end.set()
+    assert balance(primary) == 2
 
 
 def test_kept_record_may_be_assigned_again():

@@ -10,11 +10,11 @@ import sys
 from collections.abc import Callable, Iterable
 from typing import Any
 
-from .._storing._allowlist import is_installed
+from .._storing._allowlist import is_installed, is_record_class
 from .._storing._codec import StateCodec
 from .._storing._graph import are_scalars
 from .._storing._pickling import PROTOCOL, Pickle, Reducers, reducers
-from .._upgrading._classes import examine
+from .._upgrading._classes import examine, held_values
 from .._upgrading._comparison import Comparison, is_cached
 
 
@@ -67,9 +67,21 @@ def filled_defaults(old: Any, new: Any) -> list[tuple[Any, Any]] | None:
     if not isinstance(old, collections.defaultdict) or old.default_factory is None or not old.keys() <= new.keys():
         return None
     added, factory = new.keys() - old.keys(), old.default_factory
-    if added and differs(factory(), factory()):  # It has a time or an id, so nothing can be said about the values.
+    if not added:
         return []
-    return [(factory(), new[key]) for key in added]
+    default, other = factory(), factory()
+    if not differs(default, other):
+        return [(factory(), new[key]) for key in added]
+
+    # The default has a time or an id, so only its other fields can be compared.
+    fields, others = (held_values(each) if is_record_class(type(each)) else {} for each in (default, other))
+    stable = [name for name in fields if not differs(fields[name], others.get(name))]
+    return [
+        (value, held_values(new[key]).get(name))
+        for key in added
+        for name, value in held_values(factory()).items()
+        if name in stable
+    ]
 
 
 class _ByValue(Comparison):

@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import inspect
 from collections.abc import Callable, Container
+from typing import Any
 
 from .._storing._codec import StateCodec, pickle_with
 from .._storing._mutable import MutableRecords
@@ -17,12 +18,12 @@ from .._storing._stored_object import StoredObject
 from .._storing._table import TableNumbers
 from .._storing._table_entries import EntryCodec, ReadEntry
 from .._storing._table_writeback import Writeback
-from .._upgrading._classes import examine
 from ._arrays import SharedMemory
 from ._caches import Caches
+from ._changes import try_pickle
 from ._omitted import Found, OmittedAttributes
 from ._places import TablePlaces
-from ._reads import ReadCheck, Tables, try_pickle
+from ._reads import ReadCheck, Tables
 from ._stale import KeptRecords, referred_to_from_outside
 from ._unsaved import UnsavedData
 
@@ -89,25 +90,28 @@ class Misuse:
                 self._note(self._omitted.leading_to(obj, records))
         return read
 
-    def undo_call(self) -> None:
+    def undo_call(self, obj: object, tables: Tables) -> bool:
         self._unsaved.end_call()
-
-    def is_unchanged(self, obj: object) -> bool:
-        if any(examine(cls).migrates or examine(cls).chooses_state for cls in self._codec.classes):
-            return False  # A load may renew what the pickle does not show.
-        numbers = TableNumbers({})
-        return self._reads.saved is not None and try_pickle(pickle_with, obj, numbers) == self._reads.saved
+        whole = try_pickle(pickle_with, obj, TableNumbers(tables))
+        if whole is None or whole != self._reads.saved or self._omitted.may_be_renewed_by_load(obj):
+            return False
+        self._watch_copies(obj, [], tables)
+        return True
 
     def retire(self, obj: object, tables: Tables) -> None:
-        """Watch the records to which something else refers, since they are only copies from now on."""
+        kept = []
         with contextlib.suppress(Exception):  # the call has left something that cannot be pickled
             parts = [part for _, part in pickle_with(obj, TableNumbers(tables)).parts().values()]
             kept = referred_to_from_outside(parts, obj)
-            for table in tables.values():
-                kept += [*table._entries.updated.values(), *table._entries.added.values()]
-            records = {id(part): part for part in kept if self._mutable.is_record(part) and not inspect.isroutine(part)}
-            self._omitted.empty_caches(obj, records)
-            self._kept.remember(records.values())
+        self._watch_copies(obj, kept, tables)
+
+    def _watch_copies(self, obj: object, parts: list[Any], tables: Tables) -> None:
+        """Watch some parts and the loaded entries, which are only copies from now on."""
+        for table in tables.values():
+            parts += [*table._entries.updated.values(), *table._entries.added.values()]
+        records = {id(part): part for part in parts if self._mutable.is_record(part) and not inspect.isroutine(part)}
+        self._omitted.empty_caches(obj, records)
+        self._kept.remember(records.values())
 
     def check_loaded(self, obj: object, saved: Writeback) -> None:
         if saved.owners and self._omitted.may_exist:

@@ -4,7 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import threading
-from collections.abc import Callable, Container
+from collections.abc import Callable, Container, Sized
+from concurrent.futures import Executor, Future
+from numbers import Number
+from queue import Queue, SimpleQueue
 from typing import Any
 
 from .._storing._codec import StateCodec
@@ -12,11 +15,12 @@ from .._storing._graph import GLOBAL, attributes, is_scalar, walk
 from .._storing._mutable import MutableRecords
 from .._storing._table_writeback import Writeback
 from .._upgrading._classes import examine
+from ._unsaved import is_owned
 
 _STEPS_PER_CALL = 200  # references that are followed from an attribute, on average
 
-# These lead to whatever a thread has worked on last, such as the result of the call.
-_BARRIERS = (*GLOBAL, asyncio.AbstractEventLoop, threading.Thread)
+# These lead to whatever a thread works on, such as the result of the call.
+_BARRIERS = (*GLOBAL, asyncio.AbstractEventLoop, threading.Thread, Executor, Future, Queue, SimpleQueue, asyncio.Queue)
 
 Found = dict[str, list[Any]]
 """Records, by the attribute that leads to them."""
@@ -28,7 +32,7 @@ class OmittedAttributes:
     def __init__(self, initial: object, codec: StateCodec, mutable: MutableRecords, own: tuple[type, ...]) -> None:
         served: type = type(initial)
         self.may_exist = examine(served).chooses_state
-        self._mutable, self._barriers = mutable, (*_BARRIERS, *own)
+        self._codec, self._mutable, self._barriers = codec, mutable, (*_BARRIERS, *own)
         local = {name: value for name, value in attributes(initial).items() if name in codec.initial.local}
         # Every loaded object gets these very values.
         self._lasting = {name: value for name, value in local.items() if not is_scalar(value)}
@@ -66,11 +70,9 @@ class OmittedAttributes:
 
     def _search(self, obj: Any, is_record: Callable[[str, int], bool], names: Container[str] | None) -> Found:
         """An attribute that leads to very many objects is not searched in each call."""
-        state = obj.__getstate__() if hasattr(obj, "__getstate__") else None
-        saved = state if isinstance(state, dict) else {}
         found: Found = {}
-        for name, value in attributes(obj).items():
-            if is_scalar(value) or saved.get(name) is value or (names is not None and name not in names):
+        for name, value in _omitted(obj).items():
+            if is_scalar(value) or (names is not None and name not in names):
                 continue
             if self._rests.get(name):
                 self._rests[name] -= 1
@@ -84,6 +86,19 @@ class OmittedAttributes:
     def _walk(self, obj: object, value: object) -> tuple[dict[int, Any], int]:
         return walk(value, {id(obj)}, self._barriers)
 
+    def may_be_renewed_by_load(self, obj: object) -> bool:
+        """Report whether there may be data that the pickle does not show, such as an index that ``__setstate__`` builds."""
+        if any(cls is not type(obj) and examine(cls).chooses_state for cls in self._codec.classes):
+            return True
+        return self.may_exist and any(
+            self._is_data(value) and not self._codec.initial.outlasts_loads(name, value)
+            for name, value in _omitted(obj).items()
+        )
+
+    def _is_data(self, value: object) -> bool:
+        """Tell data from locks, threads and connections, and from the flags that say whether those are set up."""
+        return (isinstance(value, Sized | Number) and not isinstance(value, bool)) or is_owned(self._codec, type(value))
+
     def search_anew(self) -> None:
         self._rests.clear()
 
@@ -92,3 +107,10 @@ class OmittedAttributes:
         for cache in self._caches:
             if any(identity in replaced for identity in self._walk(obj, cache)[0]):
                 cache.clear()
+
+
+def _omitted(obj: Any) -> dict[str, Any]:
+    """Return the attributes that are not saved as they are."""
+    state = obj.__getstate__() if hasattr(obj, "__getstate__") else None
+    saved = state if isinstance(state, dict) else {}
+    return {name: value for name, value in attributes(obj).items() if saved.get(name) is not value}

@@ -3,29 +3,29 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import operator
 import pickle
 import reprlib
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from datetime import date, datetime, timedelta
 from decimal import Decimal
 from time import perf_counter
 from typing import Any
 from uuid import UUID
 
-from .._storing._allowlist import is_record_class
 from .._storing._codec import StateCodec, Trials, pickle_with
 from .._storing._graph import attributes, slots
 from .._storing._pickling import PROTOCOL, Pickle
 from .._storing._table import AnyTable, Table, TableNumbers
 from .._storing._table_entries import EntryCodec, ReadEntry
-from .._upgrading._classes import examine, held_values
+from .._upgrading._classes import examine
 from ._budget import Budget
-from ._caches import Caches, differs
+from ._caches import Caches
+from ._changes import changed_attribute, try_pickle
 
 Tables = Mapping[int, AnyTable]
 
-_MISSING = object()
 _UNCHANGING = frozenset({str, bytes, int, float, bool, type(None), Decimal, date, datetime, timedelta, UUID, Table})
 
 
@@ -36,8 +36,8 @@ class ReadCheck:
         self._codec, self._caches = codec, caches
         self._budget = Budget()
         self.saved: bytes | None = None
-        """The pickle of the object when it was saved or loaded, or None if it has none."""
-        self._equivalents: tuple[bytes | None, ...] = ()  # later pickles that have shown no change
+        """The pickle of the object when it was last saved, loaded or found unchanged. None if it has none."""
+        self._equivalent: bytes | None = None  # the same with cached properties
         # Many objects have only tables and scalars. Comparing those is several times as fast as a pickle.
         self._is_plain = _saves_only_dict(codec.served)
         self._attributes: tuple[list[str], list[object]] | None = None
@@ -46,7 +46,7 @@ class ReadCheck:
 
     def follow(self, obj: object, tables: Tables, saved: Pickle | None) -> None:
         self.saved = saved.data if saved else try_pickle(pickle_with, obj, TableNumbers(tables))
-        self._equivalents, self.may_have_caches = (), False
+        self._equivalent, self.may_have_caches = None, False
         self._attributes = None
         if self._is_plain and _UNCHANGING.issuperset(map(type, vars(obj).values())):
             self._attributes = list(vars(obj)), list(vars(obj).values())
@@ -73,18 +73,18 @@ class ReadCheck:
             if list(now) == names and all(map(operator.is_, values, now.values())):
                 return
         whole = try_pickle(pickle_with, obj, TableNumbers(tables))
-        if whole == self.saved or self.saved is None or (whole and whole in self._equivalents):
+        if whole == self.saved or self.saved is None or (whole and whole == self._equivalent):
             return
         numbers = TableNumbers(tables)
         bare = try_pickle(self._caches.pickle, obj, {Table: numbers.reduce})
         has_caches = self._caches.were_left_out
-        if not bare or (bare != self.saved and bare not in self._equivalents):
+        if bare != self.saved:
             if not bare or not has_caches:
                 self._save(obj, tables)
             name = self._changed_in_object(obj, tables, self.saved) if numbers.found.keys() == tables.keys() else ""
             if name is not None:
                 raise _changed(type(obj).__qualname__ + (name or _new_table(obj, tables)), method)
-        self._equivalents = whole, bare
+        self.saved, self._equivalent = bare, whole  # A default may be another one by the time of the next comparison.
 
         # A cached entry of a table would be saved as a copy, which later calls would change in vain.
         if has_caches and not self.may_have_caches and (tables or not self._can_save(obj, tables)):
@@ -106,21 +106,18 @@ class ReadCheck:
         numbers.found = dict(tables)
         with contextlib.closing(Trials(self._codec, numbers)) as trials:
 
-            def copy(value: object) -> Any:
-                return trials.load(self._caches.pickle(value, trials.reducers).data).value
+            def pickle_bare(value: object) -> Pickle:
+                return self._caches.pickle(value, trials.reducers)
 
-            return _changed_attribute(obj, lambda: trials.load(saved).value, copy)
+            return changed_attribute(obj, lambda: trials.load(saved).value, pickle_bare, trials.load)
 
     def _check_entry(self, obj: object, entries: EntryCodec, key: Any, stored: bytes, value: Any, method: str) -> None:
         decode, bare = entries.upgrader.decode, try_pickle(self._caches.pickle, value, {})
         has_caches = self._caches.were_left_out
         if bare and (stored.endswith(bare) or bare == try_pickle(self._caches.pickle, decode(stored), {})):
             return
-
-        def copy(value: object) -> Any:
-            return self._codec.unpickle(self._caches.pickle(value, {}).data).value
-
-        name = _changed_attribute(value, lambda: decode(stored), copy)
+        pickle_bare = functools.partial(self._caches.pickle, others={})
+        name = changed_attribute(value, lambda: decode(stored), pickle_bare, self._codec.unpickle)
         if name is None and not has_caches:
             try:
                 self._codec.after_call(lambda: entries.verify(entries.pickle(value)))
@@ -143,41 +140,6 @@ def _is_stored(value: object, stored: bytes) -> bool:
         return False
 
 
-def try_pickle(make: Callable[..., Pickle], *arguments: object) -> bytes | None:
-    try:
-        return make(*arguments).data
-    except Exception:  # noqa: BLE001 - __reduce__ and __getstate__ may raise anything
-        return None
-
-
-def _changed_attribute(value: object, load_saved: Callable[[], Any], copy: Callable[[object], Any]) -> str | None:
-    """Return a dot and the name of an attribute that has changed, or "" if it is none of them, or else None.
-
-    Two copies of the saved value, from before and after that of ``value``, show what differs each time, like a timestamp.
-    """
-    try:
-        saved, before = load_saved(), copy(load_saved())
-    except Exception:  # noqa: BLE001 - the next write reports that
-        return None
-    try:
-        now, after = copy(value), copy(load_saved())
-    except Exception:  # noqa: BLE001 - the saved value had no such fault
-        return ""
-
-    records = saved, before, now, after
-    parts = [_parts(record) for record in records]
-    for name in [*(name for name in parts[1] | parts[2] if name), ""]:
-        old, first, new, last = (each.get(name, _MISSING) for each in parts)
-        outside = records if name else ()
-        if differs(first, new, outside) and differs(old, new, outside) and not differs(first, last, outside):
-            return name and f".{name}"
-    return None
-
-
-def _parts(record: object) -> dict[str, Any]:
-    return {**(held_values(record) if is_record_class(type(record)) else {}), "": record}
-
-
 def _new_table(obj: object, tables: Tables) -> str:
     known = set(map(id, tables.values()))
     new = (name for name, value in attributes(obj).items() if type(value) is Table and id(value) not in known)
@@ -194,5 +156,5 @@ def _changed(place: str, method: str) -> TypeError:
     return TypeError(
         f"{method} only reads, but {place} has changed, and that would be lost: change it in a method that is neither "
         "read_only nor the getter of a property, and let threads call that through a proxy. If it is a cache, use "
-        "cached_property or omit it in __getstate__"
+        "cached_property, or omit it in __getstate__ and create it anew in __setstate__"
     )

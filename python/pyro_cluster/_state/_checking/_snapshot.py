@@ -12,8 +12,7 @@ from .._storing._graph import are_scalars, is_scalar
 from .._storing._table import Table
 from ._caches import differs, filled_defaults
 
-_DICTS = dict, collections.defaultdict, collections.OrderedDict, collections.Counter
-_CONTAINERS = frozenset({*_DICTS, list, set, collections.deque, bytearray})
+CONTAINERS = dict, list, set, collections.deque, bytearray
 _MISSING = object()
 
 
@@ -44,11 +43,11 @@ class Snapshot:
                 continue
             seen.add(id(part))
             cls = type(part)
-            if cls in _CONTAINERS:
+            if issubclass(cls, CONTAINERS):
                 self._containers.append(part)
-                self._copies.append(copy := part.copy())
+                self._copies.append(copy := _copy(part))
                 self._roots_of_copies.append(root)
-                items = copy.values() if cls in _DICTS else copy
+                items = copy.values() if isinstance(copy, dict) else copy
                 if not are_scalars(items):
                     waiting += items
             elif cls is tuple:
@@ -69,6 +68,10 @@ class Snapshot:
 
     def _present_values(self) -> list[Any]:
         return list(map(getattr, self._holders, self._names, itertools.repeat(_MISSING)))
+
+    def value_of(self, root: str) -> object:
+        """Return what an attribute held."""
+        return self._values[self._roots_of_values.index(root)]
 
     def is_current(self) -> bool:
         try:
@@ -106,6 +109,15 @@ class _Counter(NamedTuple):
     @property
     def position(self) -> str:
         return repr(self.counter)
+
+
+def _copy(container: Any) -> Any:
+    """Copy a container without the constructor of its subclass."""
+    if isinstance(container, collections.defaultdict):
+        return collections.defaultdict(container.default_factory, container.items())
+    if isinstance(container, dict):
+        return dict(container.items())
+    return next(base for base in CONTAINERS if isinstance(container, base))(container)
 
 
 def _is_same(old: object, new: object) -> bool:

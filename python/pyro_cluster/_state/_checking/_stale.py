@@ -16,7 +16,7 @@ from typing import Any
 from .._storing._table import AnyTable, Table
 from ._budget import Budget
 from ._caches import Caches
-from ._reads import try_pickle
+from ._changes import try_pickle
 
 _WATCHED = 64  # the most records to watch one by one
 _WATCHED_BYTES = 4096  # A record with a larger pickle is not watched.

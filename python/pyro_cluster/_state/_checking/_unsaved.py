@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import collections
 import contextlib
 import dataclasses
 import decimal
@@ -18,11 +17,10 @@ from .._storing._table import Table
 from .._upgrading._classes import examine
 from .._upgrading._dropped import explain_dropped, values_to_store
 from ._budget import Budget
-from ._snapshot import Attribute, Snapshot
+from ._snapshot import CONTAINERS, Attribute, Snapshot
 
-# None and the booleans are left out, since they usually mark something that is set up on first use.
+# The booleans are left out, since they usually mark something that is set up on first use.
 _DATA = frozenset({int, float, str, decimal.Decimal, tuple, frozenset, itertools.count, Table})
-_CONTAINERS = dict, list, set, collections.deque, bytearray
 
 
 class _Watch:
@@ -40,14 +38,14 @@ class _Watch:
         """Name the attributes of a record. Other objects, such as clients and loggers, are no data."""
         has_fields = dataclasses.is_dataclass(cls) or hasattr(cls, "__attrs_attrs__") or hasattr(cls, "model_fields")
         is_record = (has_fields or cls in self._codec.classes) and not issubclass(cls, enum.Enum)
-        return examine(cls).layout if is_record and _is_owned(self._codec, cls) else ()
+        return examine(cls).layout if is_record and is_owned(self._codec, cls) else ()
 
 
 class UnsavedData:
     """Watches the attributes of classes, and those of the object that are stored and that ``__setstate__`` forgets.
 
-    What a thread or a load changes between calls gets a note, and so does a number that reads count up. No call is
-    blamed for it after that.
+    What a thread or a load changes between calls gets a note, and no call is blamed for it after that. A number that
+    a read counts up gets a note too.
     """
 
     def __init__(self, initial: object, codec: StateCodec, notes: Notes) -> None:
@@ -88,11 +86,15 @@ class UnsavedData:
         return [
             name
             for base in cls.__mro__
-            if _is_owned(self._codec, base)
+            if is_owned(self._codec, base)
             for name, value in vars(base).items()
             if not name.startswith(internal) and name not in defaults
-            if type(value) in _DATA or issubclass(type(value), _CONTAINERS) or self._of_classes.fields(type(value))
+            if value is None or self._is_data(value)
         ]
+
+    def _is_data(self, value: object) -> bool:
+        cls = type(value)
+        return cls in _DATA or issubclass(cls, CONTAINERS) or bool(self._of_classes.fields(cls))
 
     def _renew(self, watch: _Watch) -> None:
         watch.renew()
@@ -115,8 +117,9 @@ class UnsavedData:
         start = perf_counter()
         for watch in self._watches:
             if not watch.snapshot.is_current():
-                for problem in watch.snapshot.changed_roots():
-                    self._give_up(watch, problem)
+                for problem in self._changed(watch):
+                    self._notes.add(problem)
+                    del watch.roots[problem]
                 self._renew(watch)
         self._method, self._cost = method, perf_counter() - start
 
@@ -137,20 +140,27 @@ class UnsavedData:
 
     def _undo(self, watch: _Watch, reads: bool) -> list[str]:
         problems = []
-        for problem in watch.snapshot.changed_roots():
+        for problem in self._changed(watch):
             attribute = watch.roots[problem]
-            is_statistic = reads and type(getattr(attribute.holder, attribute.name, None)) in (int, float)
-            if self._counts(attribute) and not is_statistic:
-                problems.append(problem)
+            if reads and type(getattr(*attribute, None)) in (int, float):
+                self._notes.add(problem)
             else:
-                self._give_up(watch, problem)
+                problems.append(problem)
         watch.snapshot.restore(problems)
         self._renew(watch)
         return problems
 
-    def _give_up(self, watch: _Watch, problem: str) -> None:
-        if self._counts(watch.roots.pop(problem)):
-            self._notes.add(problem)
+    def _changed(self, watch: _Watch) -> list[str]:
+        """Return the changes that matter, and stop watching the attributes that have turned out not to."""
+        changed = []
+        for problem in watch.snapshot.changed_roots():
+            attribute = watch.roots[problem]
+            is_set_up = watch is self._of_classes and watch.snapshot.value_of(problem) is None  # on its first use
+            if not self._counts(attribute) or (is_set_up and not self._is_data(getattr(*attribute, None))):
+                del watch.roots[problem]
+            elif not is_set_up:
+                changed.append(problem)
+        return changed
 
     def _counts(self, attribute: Attribute) -> bool:
         """Report whether an attribute belongs to the object, or to a class of the state."""
@@ -158,7 +168,7 @@ class UnsavedData:
         return cls in self._codec.classes
 
 
-def _is_owned(codec: StateCodec, cls: type) -> bool:
+def is_owned(codec: StateCodec, cls: type) -> bool:
     with contextlib.suppress(ImportError, ValueError):  # Its module cannot be found.
         return codec.allowed.owns(cls)
     return False
@@ -167,5 +177,5 @@ def _is_owned(codec: StateCodec, cls: type) -> bool:
 def _in_class(cls: type, name: str) -> str:
     return (
         f"{cls.__qualname__}.{name} belongs to the class, so its changes are never saved: if it is state, assign it to "
-        "self in __init__, and if it is a cache, move it out of the class"
+        "self in __init__, and if it is a cache or a thread renews it, move it out of the class"
     )

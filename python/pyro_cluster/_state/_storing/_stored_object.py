@@ -165,8 +165,10 @@ class StoredObject:
 
     def _roll_back(self) -> None:
         self.rolled_back = True
-        self._checks.undo_call()
-        if self._tables or not self._checks.is_unchanged(self._object):
+        if self._checks.undo_call(self._object, self._tables):
+            for number, table in self._tables.items():
+                table._attach(self._store.read(number), self._entries)
+        else:
             self._open(self._savepoint, check=False)
 
     def _make_savepoint(self) -> None:

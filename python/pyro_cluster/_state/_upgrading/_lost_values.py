@@ -51,22 +51,23 @@ class LostValues:
         return self._is_reset[key]
 
     def _load_stand_ins(self, record: Any, name: str) -> object:
-        """Return what an attribute gets from a state that has stand-ins for it, and for all that is no scalar."""
+        """Return what an attribute gets from a state that has stand-ins for all values."""
         constructor, arguments, state, *_ = record.__reduce_ex__(PROTOCOL)
         probe = constructor(*arguments)
         try:
-            probe.__setstate__(_with_stand_ins(state, name))
+            probe.__setstate__(_with_stand_ins(state))
             return held_values(probe)[name]
         finally:
             if type(record) is self._codec.served:
                 self._codec.initial.discard(probe)
 
 
-def _with_stand_ins(state: Any, name: str) -> Any:
+def _with_stand_ins(state: Any) -> Any:
     if isinstance(state, tuple):  # the __dict__ and the slots
-        return tuple(part and _with_stand_ins(part, name) for part in state)
-    replaced = {key: value if is_scalar(value) and key != name else _StandIn() for key, value in state.items()}
-    return replaced | {key: _with_stand_ins(state[key], name) for key in state.keys() & _PYDANTIC_DICTS if state[key]}
+        return tuple(part and _with_stand_ins(part) for part in state)
+    return {
+        key: value and _with_stand_ins(value) if key in _PYDANTIC_DICTS else _StandIn() for key, value in state.items()
+    }
 
 
 def _is_missed(value: object, loaded: object) -> bool:
