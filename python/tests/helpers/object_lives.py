@@ -171,7 +171,8 @@ def definitions_of_last_release() -> Iterator[None]:
     as_json = _classes.Definition.rest_as_json
 
     def without_new_keys(definition: _classes.Definition) -> dict[str, Any]:
-        return {key: value for key, value in as_json(definition).items() if key not in ("python", "own_code", "hints")}
+        added = "python", "own_code", "hints", "defaults", "unfit"
+        return {key: value for key, value in as_json(definition).items() if key not in added}
 
     with mock.patch.object(_classes.Definition, "rest_as_json", without_new_keys):
         yield

@@ -3,13 +3,14 @@
 import contextlib
 import importlib
 import sys
+from unittest import mock
 
 import pytest
 from class_versions import KINDS, Version
 from deployments import Deployment
 from object_lives import definitions_of_last_release
 from pyro_cluster._state._replica_state import ReplicaState
-from pyro_cluster._state._upgrading._classes import examine
+from pyro_cluster._state._upgrading._classes import RecordClass, examine
 
 
 @pytest.fixture(params=["dict", "table"])
@@ -254,3 +255,28 @@ class Shop:
     assert Deployment(shop.format(new, "int"), "dict", state).read("shop.prices['tea']") == 1
     with pytest.raises(ValueError, match="hint of Shop.prices"):
         Deployment(shop.format(new, "str"), "dict", state)
+
+
+def test_entries_of_the_last_release_need_a_conversion_until_they_are_rewritten():
+    with definitions_of_last_release():
+        state = stored("str", "'open'", "table")
+    state = Deployment(account("str"), "table", state).write()
+    server = Deployment(account("Status", converts("Status(value)")), "table", state)
+    state, rewritten = server.write(), server.rewrite()
+    with pytest.raises(ValueError, match="hint of Account.value has changed from str to Status"):
+        Deployment(account("Status", converts("value")), "table", state)
+    assert Deployment(account("Status", converts("value")), "table", rewritten).read("shop.accounts[0].value.name")
+
+
+def test_hint_that_has_changed_while_the_last_release_served_gets_a_note():
+    state = stored("int", "5", "table")
+    with definitions_of_last_release(), mock.patch.object(RecordClass, "narrowed_hints", return_value={}):
+        state = Deployment(account("Decimal"), "table", state).write("shop.calls = 1")
+    with pytest.raises(ValueError, match="hint of Account.value"):
+        Deployment(account("Decimal", "    more: int = 0\n"), "table", state)
+
+    server = Deployment(account("Decimal"), "table", state)
+    assert "hint of Account.value" in server.notes
+    state = Deployment(account("Decimal"), "table", server.write("shop.calls = 2")).write()
+    with pytest.raises(ValueError, match="hint of Account.value"):
+        Deployment(account("str"), "table", state)

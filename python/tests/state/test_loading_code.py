@@ -58,6 +58,16 @@ def test_upgrade_of_a_package_that_the_code_calls_is_no_change(mapping):
     Deployment(upgrade(2), mapping, state)
 
 
+def test_upgrade_of_a_decorator_is_no_change(mapping):
+    def upgrade(release):
+        source = f"import functools\ndef trace(f): return functools.wraps(f)(lambda: f() or {release})"
+        exec(compile(source, "/site-packages/helpers.py", "exec"), vars(installed("helpers", "")))  # noqa: S102
+        return "import helpers\n@helpers.trace\ndef check(): pass\n" + DROPS_SOME.format("check()")
+
+    state = Deployment(upgrade(1), mapping).write(ADD)
+    assert Deployment(upgrade(2), mapping, state).read("shop.accounts[0][0].value") == 5
+
+
 def test_state_without_a_version_of_python_loads_with_any_checksum(mapping):
     with other_checksums(), definitions_of_last_release():
         state = stored(mapping, "pass")

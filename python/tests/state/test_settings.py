@@ -2,11 +2,13 @@
 
 import dataclasses
 import enum
+import hashlib
 import itertools
 import json
 import re
 import uuid
 from decimal import Decimal
+from unittest import mock
 
 import attrs
 import pydantic
@@ -287,3 +289,11 @@ def test_ready_standby_takes_over_although_the_value_has_changed_since(shared_cl
             bank.set_fee(3)
             first.close()
             assert bank.charge() == 3
+
+
+@pytest.mark.parametrize("is_text", [False, True])
+def test_only_a_text_gets_a_slow_digest(deploy, is_text):
+    secret = uuid.uuid4()
+    with mock.patch("hashlib.pbkdf2_hmac", wraps=hashlib.pbkdf2_hmac) as digest:
+        deploy(Bank(secret.hex if is_text else secret.int))
+    assert [call.args[3] > 1 for call in digest.call_args_list] == [is_text]

@@ -20,7 +20,7 @@ from ._graph import attributes
 Digests = dict[str, list[str]]
 """For each setting a salt, the digest of its first value, and those of the latest other values that were accepted."""
 
-_ROUNDS = 200_000  # A setting may be a password, whose digest stays in the state after a call has replaced it.
+_ROUNDS = 200_000  # A text may be a password, whose digest stays in the state after a call has replaced it.
 _MAX_LATER_VALUES = 4
 _SALT = secrets.token_hex(16)  # one for each process, so that a test suite computes each digest once
 
@@ -95,4 +95,6 @@ def _encode(value: object) -> bytes | None:
 
 @functools.lru_cache(maxsize=1024)
 def _digest(name: str, value: bytes, salt: str) -> str:
-    return hashlib.pbkdf2_hmac("sha256", value, f"{salt} {name}".encode(), _ROUNDS, dklen=8).hex()
+    kind, _, content = value.partition(b" ")
+    rounds = _ROUNDS if kind in (b"str", b"bytes") and content else 1  # No digest protects a number from guessing.
+    return hashlib.pbkdf2_hmac("sha256", value, f"{salt} {name}".encode(), rounds, dklen=8).hex()

@@ -39,7 +39,14 @@ class Application:
 
     def definition_of(self, cls: type) -> Definition:
         is_unstable = cls in self.round_trip.tolerated
-        return examine(cls).definition._replace(unstable=is_unstable, dropped=self.dropped.of(cls))
+        unfit = sorted(self.refusals.unfit.get(cls, ())) or None
+        definition = examine(cls).definition._replace(unstable=is_unstable, dropped=self.dropped.of(cls), unfit=unfit)
+        # The served class always has the key, which tells this writer from one that records no hints.
+        return definition._replace(hints=definition.hints or {}) if cls is self.codec.served else definition
+
+    def note_writer(self, header: Mapping[str, Any]) -> None:
+        """Take note of the header of the state that is about to be checked."""
+        self.refusals.writer_has_hints = any("hints" in rest for *_, rest in header.get("classes", ()))
 
     def migrating(self, found: Iterable[Any]) -> list[type]:
         """Return the checked classes that decide themselves what a stored record becomes."""

@@ -19,20 +19,18 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from .._storing._allowlist import is_installed
 from .._storing._graph import attributes, dict_of, slot_values, slots
 from .._storing._pickling import dumps
+from . import _literal_defaults
 from ._changed_hints import narrowed_hints
 from ._hint_forms import Form, hint_forms
+from ._own_code import MAX_HELPERS, OwnCode, is_library, written_code
 
 Default = Callable[[Any], object]
 """Makes the value of a field for a record."""
 
-_LIBRARIES = sys.stdlib_module_names | {"attr", "msgspec", "pydantic"}
 _MIGRATING_HOOKS = ("__setstate__", "__reduce__", "__reduce_ex__")
-_MAX_HELPERS = 50
 _PYTHON = f"{sys.version_info.major}.{sys.version_info.minor}" + (" -O" if sys.flags.optimize else "")
-_OPERATORS = ("BINARY_", "INPLACE_", "UNARY_", "COMPARE_OP", "CONTAINS_OP", "IS_OP", "LOAD_SMALL_INT")
 _IMMUTABLE_TYPE = 1 << 8  # Py_TPFLAGS_IMMUTABLETYPE, which only classes that are written in C have
 _HEAP_TYPE = 1 << 9  # Py_TPFLAGS_HEAPTYPE, which every class made by a class statement has
 
@@ -78,6 +76,10 @@ class Definition(NamedTuple):
     """A checksum of the application's part of the loading code. It is comparable under the same ``python``."""
     hints: dict[str, Form] | None = None
     """The type hints of the attributes, as far as they say anything about the values."""
+    defaults: dict[str, int] | None = None
+    """A checksum of each literal default that the loading code may apply, as far as its source was at hand."""
+    unfit: list[str] | None = None
+    """The fields whose entries may not fit their hint, since a release that checks no hints has served them so."""
 
     @classmethod
     def from_json(cls, layout: list[str] | None, rest: Mapping[str, Any] | None) -> Definition:
@@ -116,6 +118,11 @@ class Definition(NamedTuple):
         if self.python is not None and self.python == other.python:
             return self.own_code == other.own_code
         return self.code == other.code
+
+    def has_other_defaults_than(self, other: Definition) -> bool:
+        """Report whether a default that both versions apply has changed. One that is new or unknown does not count."""
+        others = other.defaults or {}
+        return any(others.get(name, value) != value for name, value in (self.defaults or {}).items())
 
     def completed_by(self, versions: Iterable[Definition]) -> Definition:
         """Take ``python`` and ``own_code`` from the first of a class's versions that has the same ``code``.
@@ -159,6 +166,7 @@ class RecordClass:
         """Whether pickle makes a record from arguments, in place of filling an empty one."""
 
         load_code = _load_code(cls, self.is_constructed)
+        own_code = OwnCode(cls, load_code)
         self.runs_code = bool(load_code)
         """Whether loading a record runs code of the application."""
         self.may_drop_attributes = self.has_dict and not self.chooses_state and _pickles_only_fields(cls, self.kind)
@@ -178,8 +186,9 @@ class RecordClass:
             self.assigned,
             False,
             python=_PYTHON if load_code else None,
-            own_code=_own_checksum(cls, load_code) if load_code else None,
+            own_code=own_code.checksum() if load_code else None,
             hints=None if self.kind == "enum" else hint_forms(cls) or None,
+            defaults=_used_defaults(cls, own_code) or None,
         )
 
     @functools.cached_property
@@ -189,7 +198,7 @@ class RecordClass:
         names = {*self.layout, *self.assigned, *self.definition.private_attributes, *(name for name, _ in members)}
         for name, member in members:
             method = member.fget if isinstance(member, property) else member
-            if isinstance(method, types.FunctionType) and name != "__setstate__" and not _is_library(method.__module__):
+            if isinstance(method, types.FunctionType) and name != "__setstate__" and not is_library(method.__module__):
                 names.update(step.argval for step in _uses_of_self(method))
         return names.union(self.definition.hints or ())
 
@@ -422,15 +431,9 @@ def _layout(cls: Any, kind: str, fields: Mapping[str, object]) -> list[str]:
     if fields or cls.__reduce__ is not object.__reduce__:
         return list(fields)
     constructors: list[Any] = [vars(base).get("__init__") for base in cls.__mro__]
-    codes = (_written_code(each) for each in constructors if getattr(each, "__code__", None))
+    codes = (written_code(each) for each in constructors if getattr(each, "__code__", None))
     steps = (step for code in codes for step in dis.get_instructions(code))
     return sorted({step.argval for step in steps if step.opname == "STORE_ATTR"})
-
-
-def _written_code(function: types.FunctionType) -> types.CodeType:
-    """Return the code of a function as its author wrote it, also if _codec/_wrapping.py has wrapped its body."""
-    code = function.__code__
-    return code.co_consts[-1] if "_pc_wrapper" in code.co_varnames else code
 
 
 def _assigned_by_constructor(cls: type) -> set[str]:
@@ -449,7 +452,7 @@ def _assigned_by_constructor(cls: type) -> set[str]:
 
 def _uses_of_self(method: types.FunctionType) -> Iterator[dis.Instruction]:
     """Yield the instructions by which a method reads or assigns an attribute of ``self``."""
-    code = _written_code(method)
+    code = written_code(method)
     for before, step in itertools.pairwise(dis.get_instructions(code)):
         owner = before.argval[-1] if isinstance(before.argval, tuple) and before.argval else before.argval
         is_of_self = before.opname.startswith("LOAD_") and (owner,) == code.co_varnames[:1]
@@ -485,7 +488,7 @@ def _own_hook(cls: type, name: str) -> types.FunctionType | None:
     function = getattr(member, "__func__", member)
     if not isinstance(function, types.FunctionType) or "_fields" in vars(owner):  # namedtuple generates __new__
         return None
-    return None if _is_library(function.__module__) else function
+    return None if is_library(function.__module__) else function
 
 
 def _is_constructed(cls: Any) -> bool:
@@ -513,81 +516,61 @@ def _checksum(cls: type, hooks: list[types.FunctionType]) -> int:
     """
     words: list[str] = []
     for function in _with_helpers(cls, hooks):
-        code = _written_code(function)
+        code = written_code(function)
         words += code.co_name, *code.co_names
         words += (repr(constant) for constant in code.co_consts if isinstance(constant, int | float | str))
     return zlib.crc32(" ".join(words).encode(errors="replace"))
 
 
-def _own_checksum(cls: type, hooks: list[types.FunctionType]) -> int:
-    """Like ``_checksum``, without other installed packages and docstrings.
-
-    It also covers operators, nested code, and the functions in a list of migrations.
-    """
-
-    def is_own(function: types.FunctionType) -> bool:
-        package = (function.__module__ or "").partition(".")[0]
-        is_of_class = function in hooks or package == cls.__module__.partition(".")[0]
-        return package != "pyro_cluster" and (is_of_class or not is_installed(function.__code__.co_filename))
-
-    functions = _with_helpers(cls, list(filter(is_own, hooks)), is_own, in_lists=True)
-    words = [_words(_written_code(function), function.__doc__) for function in functions]
-    return zlib.crc32(" ".join(words).encode(errors="replace"))
-
-
-def _words(constant: object, docstring: str | None = None) -> str:
-    """Describe code, or a constant in it. The order of instructions is left out, as a patch release may change it."""
-    match constant:
-        case types.CodeType():
-            steps = dis.get_instructions(constant)
-            operators = {f"{step.opname}{step.arg}" for step in steps if step.opname.startswith(_OPERATORS)}
-            constants = [_words(each) for each in constant.co_consts if each not in (None, docstring)]
-            return " ".join([*constant.co_names, *constants, *sorted(operators)])
-        case tuple():
-            return " ".join(map(_words, constant))
-        case frozenset():
-            return " ".join(sorted(map(_words, constant)))
-    return repr(constant)
+def _used_defaults(cls: type, code: OwnCode) -> dict[str, int]:
+    """Return the checksums of the literal defaults that loading code may apply."""
+    constructors = (_own_hook(each, "__init__") for each in code.classes)
+    found: dict[str, int] = {}
+    for function in [*code.functions, *filter(None, constructors)]:
+        if code.is_own(function.__module__):
+            found |= _literal_defaults.of_function(function)
+    for each in code.classes:
+        found |= _class_defaults(each, code)
+    if code.attributes:
+        read = _class_defaults(cls, code).items()
+        found |= {name: value for name, value in read if name.rpartition(".")[2] in code.attributes}
+    return found
 
 
-def _with_helpers(
-    cls: type,
-    hooks: list[types.FunctionType],
-    counts: Callable[[types.FunctionType], bool] = bool,
-    in_lists: bool = False,
-) -> list[types.FunctionType]:
+def _class_defaults(cls: type, code: OwnCode) -> dict[str, int]:
+    def value_of(name: str) -> object:
+        default = _fields(cls, _kind(cls)).get(name)
+        return default(_NoRecord()) if default else inspect.getattr_static(cls, name)
+
+    bases = (base for base in cls.__mro__ if code.is_own(base.__module__))
+    return {name: value for base in bases for name, value in _literal_defaults.of_class(base, value_of).items()}
+
+
+def _with_helpers(cls: type, hooks: list[types.FunctionType]) -> list[types.FunctionType]:
     functions = list(hooks)
     for function in functions:  # the list grows meanwhile
-        if len(functions) < _MAX_HELPERS:
-            callees = _callees(cls, function, in_lists)
-            functions += (callee for callee in callees if callee not in functions and counts(callee))
+        if len(functions) < MAX_HELPERS:
+            functions += (callee for callee in _callees(cls, function) if callee not in functions)
     return functions
 
 
-def _callees(cls: type, function: types.FunctionType, in_lists: bool) -> Iterator[types.FunctionType]:
+def _callees(cls: type, function: types.FunctionType) -> Iterator[types.FunctionType]:
     """Yield the application's functions that a function names.
 
-    The search covers its class, its globals, and the modules and classes that it names in those. With ``in_lists`` it
-    also covers lists and tuples, but no dict, which may be a cache that differs between processes.
+    The search covers its class, its globals, and the modules and classes that it names in those.
     """
-    names = _written_code(function).co_names
+    names = written_code(function).co_names
     scopes: list[Mapping[str, Any]] = [function.__globals__, *map(vars, cls.__mro__)]
     searched = set()
     for scope in scopes:  # the list grows meanwhile
         for found in (scope[name] for name in names if name in scope):
             found = getattr(found, "__func__", found) if isinstance(found, staticmethod | classmethod) else found
-            if isinstance(found, types.FunctionType) and not _is_library(found.__module__):
+            if isinstance(found, types.FunctionType) and not is_library(found.__module__):
                 yield found
-            elif in_lists and type(found) in (list, tuple):
-                yield from (each for each in found if inspect.isfunction(each) and not _is_library(each.__module__))
             elif isinstance(found, types.ModuleType | type) and id(found) not in searched:
                 searched.add(id(found))
-                if not _is_library(found.__module__ if isinstance(found, type) else found.__name__):
+                if not is_library(found.__module__ if isinstance(found, type) else found.__name__):
                     scopes.append(vars(found))
-
-
-def _is_library(module: str | None) -> bool:
-    return (module or "").partition(".")[0] in _LIBRARIES
 
 
 def _pickles_only_fields(cls: Any, kind: str) -> bool:
@@ -613,4 +596,4 @@ def _computed(cls: type) -> list[str]:
 def _is_own_property(member: object) -> bool:
     if not isinstance(member, property):
         return False
-    return not _is_library(getattr(member.fget, "__module__", None))
+    return not is_library(getattr(member.fget, "__module__", None))

@@ -30,6 +30,10 @@ class Refusals:
         """What would have been refused. These notes last as long as the server runs."""
         self.scanned_tables: set[tuple[str, str]] = set()
         """The attributes whose table fits their changed hint, each with the old hint."""
+        self.writer_has_hints = True
+        """Whether the latest writer of the state has recorded hints. Stored data: releases up to 0.10 do not."""
+        self.unfit: dict[type, set[str]] = {}
+        """The fields whose changed hint was excused for that reason."""
 
     def is_internal(self, cls: type) -> bool:
         """Report whether only a library answers for the attributes of a class, so that its users cannot mend them."""
@@ -52,6 +56,16 @@ class Refusals:
                     "pickles of its other versions, name it in the argument tolerate of serve"
                 ) from error
         self._note(cls, str(error))
+
+    def refuse_hint(self, cls: type, field: str, error: Exception, has_served: bool) -> None:
+        """Raise the error of a changed hint, unless this very program may have written the state without hints."""
+        if field in self.unfit.get(cls, ()):
+            return
+        if self.writer_has_hints or not has_served:
+            self.refuse(cls, error)
+        else:
+            self.unfit.setdefault(cls, set()).add(field)
+            self.warn(str(error))
 
     def refuse_together(self, classes: Collection[type], error: Exception) -> None:
         """Raise an error that any of several classes may have caused, unless one of them is declared."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import math
 import operator
 from collections.abc import Iterable, Iterator, Mapping
@@ -51,6 +52,7 @@ class EntryCheck:
 
     def check(self) -> None:
         """Raise unless this version can take over the entries. Then record that, and its defaults, in the open delta."""
+        self._application.note_writer(json.loads(self._store.rest.partition(b"\n")[0]))
         self._name_struct_fields()
         self._pins = self._reader.pinned_defaults()
         self._migrations.check(self._pins, self._arrived, lambda: set(map(_prefix_of, self._all_entries())))

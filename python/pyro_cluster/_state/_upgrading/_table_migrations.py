@@ -88,8 +88,10 @@ class Migrations:
             has_same_code = reader and not reader.is_from_release and previous.own_code == now.definition.own_code
             is_exempt = may_be_previous or has_same_code or self._refusals.is_internal(now.cls)
             has_new_code = not is_exempt and _has_other_code(now, previous)
+            has_new_defaults = now.definition.has_other_defaults_than(previous)
+            is_changed = has_new_code or (has_new_defaults and not self._refusals.is_internal(now.cls))
 
-            if has_new_code and reader and reader.changes_entries and _needs(written, previous, now, pinned):
+            if is_changed and reader and reader.changes_entries and _needs(written, previous, now, pinned):
                 verb = "changes" if now.definition.has_own_setstate else "removes"
                 problem = (
                     f"older entries still need the previous __setstate__ of {now.name}, which this version {verb}: "

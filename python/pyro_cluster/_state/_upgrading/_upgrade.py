@@ -156,8 +156,9 @@ class Upgrade:
                 found = [value] if has_fitted else []
             # The __setstate__ of its owner may have replaced the record.
             if found and id(record) in reachable(root):
-                self._refuse(change._replace(has_served=False), changed_hint(field, found[0], old, new))
-                return
+                error = changed_hint(field, found[0], old, new)
+                self._refusals.refuse_hint(change.now.cls, name, error, change.has_served)
+                continue
             if type(value) is Table and value:
                 self._refusals.scanned_tables.add(scan)
 
@@ -253,14 +254,21 @@ class Upgrade:
 
 
 def _with_later_hints(written: Definition, now: RecordClass, versions: Sequence[Definition]) -> Definition:
-    """Add the previous version's hints for the fields that the writer of an entry lacked, or has no hints for.
+    """Return the writer of an entry with the hints that its values are checked against.
 
-    That is needless once a version with today's hint has been accepted.
+    For a field that it had without a hint, that is the earliest recorded one, until today's class has been accepted.
+    For a field that it lacked, it is the previous version's, until any version with today's hint has been accepted.
     """
     hints = dict(written.hints or {})
     for name, form in (now.definition.hints or {}).items():
         forms = [each.hints[name] for each in versions if each.hints and name in each.hints]
-        if forms and form not in forms:
+        alike = [each for each in versions if (each.hints or {}).get(name) == form]
+        if any(name in (each.unfit or ()) for each in alike):
+            hints.pop(name, None)
+        elif forms and name in (written.layout or ()):
+            if not any(now.may_be(each) for each in alike):
+                hints.setdefault(name, forms[0])
+        elif forms and not alike:
             hints.setdefault(name, forms[-1])
     return written._replace(hints=hints or None)
 

@@ -73,6 +73,7 @@ class ClassUpgrader:
             return loaded
 
         written = self._with_dropped(self._written_classes(header, pickled), header["attributes"])
+        self._application.note_writer(header)
         upgrade = Upgrade(written, self._refusals)
         self._random = RandomDefaults(upgrade.changes.values(), pickled, self._codec.served, self._codec.initial.local)
         self._omits_stored_attribute = not set(header["attributes"]).issubset(self._codec.initial.saved)
