@@ -57,7 +57,6 @@ def test_call_with_an_unsavable_state_fails_alone(atomic):
 
 
 OMITTING = """
-import threading
 class Shop:
     def __init__(self, mapping):
         self.accounts = mapping()
@@ -68,14 +67,38 @@ class Shop:
 """
 
 
-@pytest.mark.parametrize(("mapping", "change"), [("dict", "pass"), ("table", "shop.accounts[0] = 1")])
-def test_call_that_has_changed_only_tables_leaves_the_object_in_place(mapping, change):
-    server = Deployment(OMITTING.format("threading.Lock()"), mapping)
-    before = server.read("shop")
-    with pytest.raises(ZeroDivisionError):
-        server.write(f"{change}; 1 / 0")
-    assert server.read("shop") is before
-    assert not server.read("list(shop.accounts)")
+class Gathering:
+    def __init__(self, mapping):
+        self.accounts = mapping({"joe": 0})
+
+    async def transfer(self):
+        async def debit():
+            raise LookupError
+
+        async def credit():
+            await waiting["may_credit"].wait()
+            self.accounts["joe"] += 500
+
+        waiting["may_credit"] = asyncio.Event()
+        waiting["credit"] = asyncio.create_task(credit())
+        await asyncio.gather(debit(), waiting["credit"])
+
+    async def balance_after_credit(self):
+        waiting["may_credit"].set()
+        await asyncio.gather(waiting["credit"], return_exceptions=True)
+        return self.accounts["joe"]
+
+
+waiting = {}
+
+
+@pytest.mark.parametrize("mapping", [dict, pc.Table])
+def test_task_that_outlives_its_failed_call_changes_nothing(mapping):
+    with LocalReplica(Gathering(mapping)) as replica:
+        bank = replica.proxy()
+        with pytest.raises(LookupError):
+            bank.transfer()
+        assert bank.balance_after_credit() == 0
 
 
 @pytest.mark.parametrize("mapping", ["dict", "table"])

@@ -21,6 +21,10 @@ class Account:
     def lock(self):
         return threading.Lock()
 
+@dataclass
+class Visit:
+    millisecond: int = field(default_factory=lambda: time.time_ns() // 10**6)
+
 class Model(pydantic.BaseModel):
     balance: int = 0
 
@@ -45,6 +49,7 @@ HARMLESS = {
     "cached property of a model": ("[Model()]", "{}[0].doubled"),
     "missing key": ("collections.defaultdict(list)", "{}['new']"),
     "missing key with a random default": ("collections.defaultdict(Account)", "{}['new'].balance"),
+    "missing key with a time": ("collections.defaultdict(Visit)", "({}[time.time()], time.sleep(0.002))"),
     "missing key beside a timestamp": ("Stamped()", "{}.counts['new']"),
     "equal string": ("['ab', 'ab']", "{0}.__setitem__(0, ''.join(['a', 'b']))"),
     "order of a set": ("set(range(0, 64, 8))", "({0}.update(range(100, 900)), {0}.difference_update(range(100, 900)))"),

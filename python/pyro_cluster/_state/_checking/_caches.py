@@ -8,7 +8,10 @@ import copyreg
 import functools
 import sys
 from collections.abc import Callable, Iterable
+from decimal import Decimal
+from enum import Enum
 from typing import Any
+from uuid import UUID
 
 from .._storing._allowlist import is_installed, is_record_class
 from .._storing._codec import StateCodec
@@ -16,6 +19,7 @@ from .._storing._graph import are_scalars
 from .._storing._pickling import PROTOCOL, Pickle, Reducers, reducers
 from .._upgrading._classes import examine, held_values
 from .._upgrading._comparison import Comparison, is_cached
+from .._upgrading._lost_values import is_blank
 
 
 class Caches:
@@ -67,21 +71,21 @@ def filled_defaults(old: Any, new: Any) -> list[tuple[Any, Any]] | None:
     if not isinstance(old, collections.defaultdict) or old.default_factory is None or not old.keys() <= new.keys():
         return None
     added, factory = new.keys() - old.keys(), old.default_factory
-    if not added:
-        return []
-    default, other = factory(), factory()
-    if not differs(default, other):
-        return [(factory(), new[key]) for key in added]
+    if added and isinstance(default := factory(), int | str | Decimal) and default == factory():
+        return [(default, new[key]) for key in added]
+    return [pair for key in added for pair in _blank_parts(factory(), new[key])]
 
-    # The default has a time or an id, so only its other fields can be compared.
-    fields, others = (held_values(each) if is_record_class(type(each)) else {} for each in (default, other))
-    stable = [name for name in fields if not differs(fields[name], others.get(name))]
-    return [
-        (value, held_values(new[key]).get(name))
-        for key in added
-        for name, value in held_values(factory()).items()
-        if name in stable
-    ]
+
+def _blank_parts(default: Any, value: Any) -> list[tuple[Any, Any]]:
+    """Pair the zeros and the empty parts of a default. Any other part may be a time or an id, which differs each time."""
+    if is_blank(default) or type(default) is not type(value):
+        return [(default, value)]
+    if not isinstance(default, dict):
+        cls: type = type(default)
+        if not is_record_class(cls) or not examine(cls).layout or isinstance(default, UUID | Enum):
+            return []
+        default, value = held_values(default), held_values(value)
+    return [pair for name, part in default.items() if name in value for pair in _blank_parts(part, value[name])]
 
 
 class _ByValue(Comparison):

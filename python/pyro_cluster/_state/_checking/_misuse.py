@@ -9,7 +9,6 @@ from __future__ import annotations
 import contextlib
 import inspect
 from collections.abc import Callable, Container
-from typing import Any
 
 from .._storing._codec import StateCodec, pickle_with
 from .._storing._mutable import MutableRecords
@@ -20,7 +19,6 @@ from .._storing._table_entries import EntryCodec, ReadEntry
 from .._storing._table_writeback import Writeback
 from ._arrays import SharedMemory
 from ._caches import Caches
-from ._changes import try_pickle
 from ._omitted import Found, OmittedAttributes
 from ._places import TablePlaces
 from ._reads import ReadCheck, Tables
@@ -90,23 +88,15 @@ class Misuse:
                 self._note(self._omitted.leading_to(obj, records))
         return read
 
-    def undo_call(self, obj: object, tables: Tables) -> bool:
+    def undo_call(self) -> None:
         self._unsaved.end_call()
-        whole = try_pickle(pickle_with, obj, TableNumbers(tables))
-        if whole is None or whole != self._reads.saved or self._omitted.may_be_renewed_by_load(obj):
-            return False
-        self._watch_copies(obj, [], tables)
-        return True
 
     def retire(self, obj: object, tables: Tables) -> None:
-        kept = []
+        """Watch the loaded entries, and the records to which something else refers. They are only copies from now on."""
+        parts = []
         with contextlib.suppress(Exception):  # the call has left something that cannot be pickled
             parts = [part for _, part in pickle_with(obj, TableNumbers(tables)).parts().values()]
-            kept = referred_to_from_outside(parts, obj)
-        self._watch_copies(obj, kept, tables)
-
-    def _watch_copies(self, obj: object, parts: list[Any], tables: Tables) -> None:
-        """Watch some parts and the loaded entries, which are only copies from now on."""
+            parts = referred_to_from_outside(parts, obj)
         for table in tables.values():
             parts += [*table._entries.updated.values(), *table._entries.added.values()]
         records = {id(part): part for part in parts if self._mutable.is_record(part) and not inspect.isroutine(part)}

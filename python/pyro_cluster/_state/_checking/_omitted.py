@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import threading
-from collections.abc import Callable, Container, Sized
+from collections.abc import Callable, Container
 from concurrent.futures import Executor, Future
-from numbers import Number
 from queue import Queue, SimpleQueue
 from typing import Any
 
@@ -15,7 +14,6 @@ from .._storing._graph import GLOBAL, attributes, is_scalar, walk
 from .._storing._mutable import MutableRecords
 from .._storing._table_writeback import Writeback
 from .._upgrading._classes import examine
-from ._unsaved import is_owned
 
 _STEPS_PER_CALL = 200  # references that are followed from an attribute, on average
 
@@ -32,7 +30,7 @@ class OmittedAttributes:
     def __init__(self, initial: object, codec: StateCodec, mutable: MutableRecords, own: tuple[type, ...]) -> None:
         served: type = type(initial)
         self.may_exist = examine(served).chooses_state
-        self._codec, self._mutable, self._barriers = codec, mutable, (*_BARRIERS, *own)
+        self._mutable, self._barriers = mutable, (*_BARRIERS, *own)
         local = {name: value for name, value in attributes(initial).items() if name in codec.initial.local}
         # Every loaded object gets these very values.
         self._lasting = {name: value for name, value in local.items() if not is_scalar(value)}
@@ -85,19 +83,6 @@ class OmittedAttributes:
 
     def _walk(self, obj: object, value: object) -> tuple[dict[int, Any], int]:
         return walk(value, {id(obj)}, self._barriers)
-
-    def may_be_renewed_by_load(self, obj: object) -> bool:
-        """Report whether there may be data that the pickle does not show, such as an index that ``__setstate__`` builds."""
-        if any(cls is not type(obj) and examine(cls).chooses_state for cls in self._codec.classes):
-            return True
-        return self.may_exist and any(
-            self._is_data(value) and not self._codec.initial.outlasts_loads(name, value)
-            for name, value in _omitted(obj).items()
-        )
-
-    def _is_data(self, value: object) -> bool:
-        """Tell data from locks, threads and connections, and from the flags that say whether those are set up."""
-        return (isinstance(value, Sized | Number) and not isinstance(value, bool)) or is_owned(self._codec, type(value))
 
     def search_anew(self) -> None:
         self._rests.clear()

@@ -35,8 +35,7 @@ class ReadCheck:
     def __init__(self, codec: StateCodec, caches: Caches) -> None:
         self._codec, self._caches = codec, caches
         self._budget = Budget()
-        self.saved: bytes | None = None
-        """The pickle of the object when it was last saved, loaded or found unchanged. None if it has none."""
+        self._saved: bytes | None = None  # the pickle when the object was last saved, loaded or found unchanged
         self._equivalent: bytes | None = None  # the same with cached properties
         # Many objects have only tables and scalars. Comparing those is several times as fast as a pickle.
         self._is_plain = _saves_only_dict(codec.served)
@@ -45,7 +44,7 @@ class ReadCheck:
         self.may_have_caches = False
 
     def follow(self, obj: object, tables: Tables, saved: Pickle | None) -> None:
-        self.saved = saved.data if saved else try_pickle(pickle_with, obj, TableNumbers(tables))
+        self._saved = saved.data if saved else try_pickle(pickle_with, obj, TableNumbers(tables))
         self._equivalent, self.may_have_caches = None, False
         self._attributes = None
         if self._is_plain and _UNCHANGING.issuperset(map(type, vars(obj).values())):
@@ -73,18 +72,18 @@ class ReadCheck:
             if list(now) == names and all(map(operator.is_, values, now.values())):
                 return
         whole = try_pickle(pickle_with, obj, TableNumbers(tables))
-        if whole == self.saved or self.saved is None or (whole and whole == self._equivalent):
+        if whole == self._saved or self._saved is None or (whole and whole == self._equivalent):
             return
         numbers = TableNumbers(tables)
         bare = try_pickle(self._caches.pickle, obj, {Table: numbers.reduce})
         has_caches = self._caches.were_left_out
-        if bare != self.saved:
+        if bare != self._saved:
             if not bare or not has_caches:
                 self._save(obj, tables)
-            name = self._changed_in_object(obj, tables, self.saved) if numbers.found.keys() == tables.keys() else ""
+            name = self._changed_in_object(obj, tables, self._saved) if numbers.found.keys() == tables.keys() else ""
             if name is not None:
                 raise _changed(type(obj).__qualname__ + (name or _new_table(obj, tables)), method)
-        self.saved, self._equivalent = bare, whole  # A default may be another one by the time of the next comparison.
+        self._saved, self._equivalent = bare, whole  # A default may be another one by the time of the next comparison.
 
         # A cached entry of a table would be saved as a copy, which later calls would change in vain.
         if has_caches and not self.may_have_caches and (tables or not self._can_save(obj, tables)):

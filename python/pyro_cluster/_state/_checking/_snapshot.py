@@ -114,9 +114,11 @@ class _Counter(NamedTuple):
 def _copy(container: Any) -> Any:
     """Copy a container without the constructor of its subclass."""
     if isinstance(container, collections.defaultdict):
-        return collections.defaultdict(container.default_factory, container.items())
+        return collections.defaultdict(container.default_factory, dict.items(container))
+    if isinstance(container, collections.OrderedDict):
+        return collections.OrderedDict(collections.OrderedDict.items(container))
     if isinstance(container, dict):
-        return dict(container.items())
+        return dict(dict.items(container))
     return next(base for base in CONTAINERS if isinstance(container, base))(container)
 
 

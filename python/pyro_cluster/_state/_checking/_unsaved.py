@@ -38,7 +38,7 @@ class _Watch:
         """Name the attributes of a record. Other objects, such as clients and loggers, are no data."""
         has_fields = dataclasses.is_dataclass(cls) or hasattr(cls, "__attrs_attrs__") or hasattr(cls, "model_fields")
         is_record = (has_fields or cls in self._codec.classes) and not issubclass(cls, enum.Enum)
-        return examine(cls).layout if is_record and is_owned(self._codec, cls) else ()
+        return examine(cls).layout if is_record and _is_owned(self._codec, cls) else ()
 
 
 class UnsavedData:
@@ -83,12 +83,11 @@ class UnsavedData:
     def _data_of(self, cls: type) -> list[str]:
         defaults = {field.name for field in dataclasses.fields(cls)} if dataclasses.is_dataclass(cls) else ()
         internal = ("__", "model_") if hasattr(cls, "__pydantic_complete__") else "__"
+        members = {name: (base, value) for base in reversed(cls.__mro__) for name, value in vars(base).items()}
         return [
             name
-            for base in cls.__mro__
-            if is_owned(self._codec, base)
-            for name, value in vars(base).items()
-            if not name.startswith(internal) and name not in defaults
+            for name, (base, value) in members.items()
+            if not name.startswith(internal) and name not in defaults and _is_owned(self._codec, base)
             if value is None or self._is_data(value)
         ]
 
@@ -156,7 +155,7 @@ class UnsavedData:
         for problem in watch.snapshot.changed_roots():
             attribute = watch.roots[problem]
             is_set_up = watch is self._of_classes and watch.snapshot.value_of(problem) is None  # on its first use
-            if not self._counts(attribute) or (is_set_up and not self._is_data(getattr(*attribute, None))):
+            if not self._counts(attribute) or (is_set_up and not isinstance(getattr(*attribute, None), CONTAINERS)):
                 del watch.roots[problem]
             elif not is_set_up:
                 changed.append(problem)
@@ -168,7 +167,7 @@ class UnsavedData:
         return cls in self._codec.classes
 
 
-def is_owned(codec: StateCodec, cls: type) -> bool:
+def _is_owned(codec: StateCodec, cls: type) -> bool:
     with contextlib.suppress(ImportError, ValueError):  # Its module cannot be found.
         return codec.allowed.owns(cls)
     return False

@@ -108,8 +108,8 @@ class Checks(Protocol):
     def check_read(self, obj: object, tables: Mapping[int, AnyTable], entries: EntryCodec, method: str) -> None:
         """Check that the state is as it was saved."""
 
-    def undo_call(self, obj: object, tables: Mapping[int, AnyTable]) -> bool:
-        """Undo those changes of a failed call that a load does not. Report whether only the tables may differ now."""
+    def undo_call(self) -> None:
+        """Undo those changes of a failed call that a load does not."""
 
     def retire(self, obj: object, tables: Mapping[int, AnyTable]) -> None:
         """Called when a load replaces the object."""

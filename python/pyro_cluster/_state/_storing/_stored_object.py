@@ -165,11 +165,9 @@ class StoredObject:
 
     def _roll_back(self) -> None:
         self.rolled_back = True
-        if self._checks.undo_call(self._object, self._tables):
-            for number, table in self._tables.items():
-                table._attach(self._store.read(number), self._entries)
-        else:
-            self._open(self._savepoint, check=False)
+        self._checks.undo_call()
+        # Even an object that looks unchanged is replaced, since a task that the call has left behind may yet change it.
+        self._open(self._savepoint, check=False)
 
     def _make_savepoint(self) -> None:
         """Replace another version's state as the savepoint, since each load may give a new field another default."""

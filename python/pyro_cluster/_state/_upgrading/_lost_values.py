@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Sized
+from numbers import Number
 from typing import Any
 
 from .._storing._codec import StateCodec
-from .._storing._graph import is_scalar
 from .._storing._pickling import PROTOCOL
 from ._classes import held_values
 from ._comparison import Comparison, is_cached
@@ -72,11 +72,13 @@ def _with_stand_ins(state: Any) -> Any:
 
 def _is_missed(value: object, loaded: object) -> bool:
     """Report whether it matters that a load gives ``loaded`` for a value. A cache is empty at first."""
-    return not (_is_blank(value) and _is_blank(loaded)) and _differs(value, loaded)
+    return not (is_blank(value) and is_blank(loaded)) and _differs(value, loaded)
 
 
-def _is_blank(value: object) -> bool:
-    return value is _MISSING or (len(value) == 0 if isinstance(value, Sized) else is_scalar(value) and not value)
+def is_blank(value: object) -> bool:
+    return value is _MISSING or (
+        len(value) == 0 if isinstance(value, Sized) else isinstance(value, Number | None) and not value
+    )
 
 
 class _StandIn:
