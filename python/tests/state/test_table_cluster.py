@@ -1,6 +1,7 @@
 """Tables from end to end: proxies, nodes and servers, all real."""
 
 import contextlib
+import copy
 import json
 import marshal
 import random
@@ -124,8 +125,11 @@ def test_tables_equal_dicts_through_faults(seed, tmp_path):
 
         def steps(model):
             for _ in range(25):
-                step = random_step(rng)
-                assert outcome(lambda: shelves.step(*step)) == outcome(lambda: model.step(*step))  # noqa: B023
+                step, before = random_step(rng), copy.deepcopy(vars(model))
+                expected = outcome(lambda: model.step(*step))  # noqa: B023
+                assert outcome(lambda: shelves.step(*step)) == expected  # noqa: B023
+                if expected is KeyError:
+                    model.__dict__ = before
 
         faults = ["failover", "rollback", "checkpoint", "leader", "restore", "load"] * 2
         for i, fault in enumerate(rng.sample(faults, len(faults))):
