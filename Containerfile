@@ -1,7 +1,7 @@
 # The same image as "make image" writes without an engine: a static program and three empty directories.
 #
 #   podman build -t localhost/pyro-cluster:devel .
-ARG GO_VERSION=1.26
+ARG GO_VERSION=1.27
 ARG VERSION=0.11.0.dev0
 
 FROM --platform=$BUILDPLATFORM docker.io/library/golang:${GO_VERSION} AS build

@@ -1,8 +1,8 @@
 module github.com/pyro-cluster/pyro-cluster
 
-go 1.26.0
+go 1.27.0
 
-toolchain go1.26.8
+toolchain go1.27.5
 
 require (
 	github.com/HdrHistogram/hdrhistogram-go v1.4.0

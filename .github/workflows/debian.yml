@@ -32,7 +32,7 @@ jobs:
         run: git config --system --add safe.directory '*'
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           check-latest: true
           cache-dependency-path: "**/go.sum"
       - uses: mamba-org/setup-micromamba@v3

@@ -13,7 +13,7 @@ import (
 func TestGen(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	writeFile(t, filepath.Join(dir, "go.mod"), "module example.com/lamp\n\ngo 1.26\n")
+	writeFile(t, filepath.Join(dir, "go.mod"), "module example.com/lamp\n\ngo 1.27\n")
 	writeFile(t, filepath.Join(dir, "lamp.go"), "package lamp\n\n// Lamp shines.\ntype Lamp interface {\n\tSwitchOn() error\n}\n")
 	r := cli(t, "gen", "--type", "Lamp", "--pyi", filepath.Join(dir, "lamp.pyi"), dir)
 	if r.code != env.ExitOK || r.stdout != "" || r.stderr != "" {

@@ -122,10 +122,10 @@ func TestJSONTagsOfAnotherModule(t *testing.T) {
 	const renamed = "type Renamed struct { A int `json:\"x\"`; In []struct { B int `json:\"y\"` } }\n"
 	dir := t.TempDir()
 	for name, text := range map[string]string{
-		"go.work":    fmt.Sprintf("go 1.26.0\nuse .\nuse %q\n", root),
-		"go.mod":     "module example.com/shop\ngo 1.26.0\nrequire example.com/shop/lib v0.0.0\nreplace example.com/shop/lib => ./lib\n",
+		"go.work":    fmt.Sprintf("go 1.27.0\nuse .\nuse %q\n", root),
+		"go.mod":     "module example.com/shop\ngo 1.27.0\nrequire example.com/shop/lib v0.0.0\nreplace example.com/shop/lib => ./lib\n",
 		"own/own.go": "package own\n" + renamed,
-		"lib/go.mod": "module example.com/shop/lib\ngo 1.26.0\n",
+		"lib/go.mod": "module example.com/shop/lib\ngo 1.27.0\n",
 		"lib/lib.go": "package lib\n" + renamed + "type Hidden struct { A int `json:\"-\"` }\n",
 		"main.go": `package main
 import ("fmt"; "example.com/shop/lib"; "example.com/shop/own"; "github.com/pyro-cluster/pyro-cluster/core/python")

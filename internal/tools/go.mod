@@ -1,6 +1,6 @@
 module github.com/pyro-cluster/pyro-cluster/internal/tools
 
-go 1.26.0
+go 1.27.0
 
 tool honnef.co/go/tools/cmd/staticcheck
 

@@ -1,6 +1,6 @@
 module github.com/pyro-cluster/pyro-cluster/examples/spreadsheet/workbook
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/pyro-cluster/pyro-cluster v0.0.0-00010101000000-000000000000

@@ -75,7 +75,7 @@ func module(t *testing.T, files map[string]string) (dir string) {
 			t.Fatal(err)
 		}
 	}
-	if err := os.WriteFile(filepath.Join(dir, "go.mod"), []byte("module example.com/bank\n\ngo 1.26\n"), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, "go.mod"), []byte("module example.com/bank\n\ngo 1.27\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	return dir

@@ -71,7 +71,7 @@ func TestLibrary(t *testing.T) {
 func makeModule(t *testing.T, sources map[string]string) string {
 	t.Helper()
 	dir := t.TempDir()
-	write(t, filepath.Join(dir, "go.mod"), "module m\ngo 1.26\n")
+	write(t, filepath.Join(dir, "go.mod"), "module m\ngo 1.27\n")
 	for name, text := range sources {
 		write(t, filepath.Join(dir, name, "x.go"), "package "+name+"\n"+text)
 	}

@@ -1,6 +1,6 @@
 module github.com/pyro-cluster/pyro-cluster/internal/e2e/browser
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/chromedp/cdproto v0.162.7

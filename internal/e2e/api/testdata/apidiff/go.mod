@@ -1,7 +1,7 @@
 // This module is not in go.work, where its requirements would raise the versions of the main module's.
 module github.com/pyro-cluster/pyro-cluster/internal/e2e/api/testdata/apidiff
 
-go 1.26.0
+go 1.27.0
 
 require (
 	golang.org/x/exp v0.0.0-20261211212107-2c960c75c82f
