@@ -37,10 +37,6 @@ updates:
       python:
         patterns: ["*"]
     ignore:
-      # Each of these has a pin at its last version for Python 3.10.
-      - dependency-name: fastapi
-      - dependency-name: hypothesis
-      - dependency-name: sqlmodel
       # This pin changes together with the one in scripts/ruff.sh.
       - dependency-name: ruff
 
