@@ -1,6 +1,8 @@
-"""Passes states between two Pythons, in both directions: python between_pythons.py PYTHON OTHER_PYTHON
+"""Passes states between today's package and a release under an older Python, in both directions.
 
-Each state is created by one of them, extended by the other, and extended again by the first.
+Usage: python between_pythons.py OLD_PYTHON DIRECTORY_OF_RELEASED_PACKAGE
+
+This file must run under both Pythons. Each state is created by one of them, extended by the other, and extended again by the first.
 """
 
 import collections
@@ -17,7 +19,7 @@ import uuid
 from typing import Any
 
 TESTS = pathlib.Path(__file__).resolve().parents[1]
-sys.path[:0] = [os.fspath(TESTS.parent), os.fspath(TESTS / "releases")]
+sys.path.insert(0, os.fspath(TESTS / "releases"))
 
 import saved_states
 from pyro_cluster._state._replica_state import ReplicaState
@@ -94,11 +96,17 @@ def extend(file: pathlib.Path, container: str, turn: int) -> None:
     file.write_bytes(state.dump())
 
 
-def exchange(first: str, second: str) -> None:
+class Side(typing.NamedTuple):
+    python: str
+    package: str
+
+
+def exchange(first: Side, second: Side) -> None:
     with tempfile.TemporaryDirectory() as folder:
-        for turn, python in enumerate([first, second, first]):
-            subprocess.run([python, __file__, "--extend", folder, str(turn)], check=True)
-    print(f"states have passed from {first} to {second} and back")
+        for turn, (python, package) in enumerate([first, second, first]):
+            env = os.environ | {"PYTHONPATH": package}
+            subprocess.run([python, __file__, "--extend", folder, str(turn)], check=True, env=env)
+    print(f"states have passed from {first.python} to {second.python} and back")
 
 
 if __name__ == "__main__":
@@ -106,8 +114,9 @@ if __name__ == "__main__":
         case "--extend", folder, turn:
             for container in saved_states.CONTAINERS:
                 extend(pathlib.Path(folder, container), container, int(turn))
-        case one, other:
-            exchange(one, other)
-            exchange(other, one)
+        case old_python, released:
+            old, new = Side(old_python, released), Side(sys.executable, os.fspath(TESTS.parent))
+            exchange(old, new)
+            exchange(new, old)
         case _:
             sys.exit(__doc__)

@@ -25,6 +25,13 @@ class Account:
 class Visit:
     millisecond: int = field(default_factory=lambda: time.time_ns() // 10**6)
 
+class Cart:
+    def __init__(self):
+        self.id, self.items, self.left, self.itself = uuid.uuid4(), [], 100, self
+        self.group = random.choice([1, 2])
+    def __len__(self):
+        return len(self.items)
+
 class Model(pydantic.BaseModel):
     balance: int = 0
 
@@ -50,6 +57,7 @@ HARMLESS = {
     "missing key": ("collections.defaultdict(list)", "{}['new']"),
     "missing key with a random default": ("collections.defaultdict(Account)", "{}['new'].balance"),
     "missing key with a time": ("collections.defaultdict(Visit)", "({}[time.time()], time.sleep(0.002))"),
+    "missing key with a size": ("collections.defaultdict(Cart)", "[{}[uuid.uuid4()].id for _ in range(20)]"),
     "missing key beside a timestamp": ("Stamped()", "{}.counts['new']"),
     "equal string": ("['ab', 'ab']", "{0}.__setitem__(0, ''.join(['a', 'b']))"),
     "order of a set": ("set(range(0, 64, 8))", "({0}.update(range(100, 900)), {0}.difference_update(range(100, 900)))"),
@@ -63,6 +71,9 @@ CHANGES = {
     "missing key": ("collections.defaultdict(list)", "{}['new'].append(1)"),
     "value beside a timestamp": ("Unstamped()", "{}.counts.update(new=1)"),
     "missing key with a random default": ("collections.defaultdict(Account)", "setattr({}['new'], 'balance', 1)"),
+    "constant of a default": ("collections.defaultdict(Cart)", "setattr({}['new'], 'left', 99)"),
+    "list of a default": ("collections.defaultdict(Cart)", "{}['new'].items.append(1)"),
+    "float as a default": ("collections.defaultdict(functools.partial(float, 100))", "{}.update(new=99.0)"),
     "setdefault": ("{}", "{}.setdefault('new', [])"),
     "member of a set": ("{(1, 2)}", "({0}.pop(), {0}.add((1, 3)))"),
     "order of an OrderedDict": ("collections.OrderedDict(a=1, b=2)", "{}.move_to_end('a')"),

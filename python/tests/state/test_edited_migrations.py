@@ -82,6 +82,7 @@ def second(value, helpers="", members=""):
         (second("Money(a)", MONEY), "Level.LOW", "Level.HIGH"),
         (second("Money().unit", "class Money:\n    def __init__(self, unit=%s): self.unit = unit"), "1", "2"),
         (second("Money().unit", "class Money(pydantic.BaseModel):\n    unit: int = %s"), "1", "pydantic.Field(2)"),
+        (second("[f(a) for f in STEPS]", "def one(x): return 1\ndef two(x): return 2\nSTEPS = [%s]"), "one, two", "two"),
         (BY_CONSTRUCTOR.format("limit: int = %s"), "0", "500"),
     ],
 )
@@ -113,3 +114,26 @@ def test_computed_default_does_not_change_a_program(deploy, monkeypatch, default
     for zone in "LOW", "HIGH":
         monkeypatch.setenv("ZONE", zone)
         assert deploy(source) == {"new": 3}
+
+
+@pytest.mark.parametrize(
+    "helpers",
+    [
+        "def loud(x): return x * 1\ndef quiet(x): return x\nkeep = loud if os.environ['DEBUG'] else quiet",
+        "def trace(f): return functools.wraps(f)(lambda x: f(x)) if os.environ['DEBUG'] else f\n"
+        "@trace\ndef keep(x): return x",
+        "helpers = {}\nfile = '/checkout/util.py' if os.environ['DEBUG'] else '/site-packages/util.py'\n"
+        "exec(compile('def keep(x): return x', file, 'exec'), helpers)\nkeep = helpers['keep']",
+    ],
+    ids=["choice", "decorator", "installation"],
+)
+def test_helpers_that_depend_on_the_environment_do_not_change_a_program(deploy, monkeypatch, helpers):
+    for debug in "", "1", "":
+        monkeypatch.setenv("DEBUG", debug)
+        assert deploy(second("keep(a)", helpers)) == {"new": 3}
+
+
+def test_field_with_a_factory_may_be_added_while_the_migration_calls_the_constructor_of_attrs(deploy):
+    source = "import attrs" + BY_CONSTRUCTOR.replace("@dataclass", "@attrs.define(slots=False)")
+    deploy(source.format("limit: int = 0"))
+    assert deploy(source.format("limit: int = 0; tags: list = attrs.field(factory=lambda: ['x'])"))["tags"] == ["x"]

@@ -7,7 +7,7 @@ import contextlib
 import copyreg
 import functools
 import sys
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from decimal import Decimal
 from enum import Enum
 from typing import Any
@@ -20,6 +20,10 @@ from .._storing._pickling import PROTOCOL, Pickle, Reducers, reducers
 from .._upgrading._classes import examine, held_values
 from .._upgrading._comparison import Comparison, is_cached
 from .._upgrading._lost_values import is_blank
+
+_SAMPLES = 16
+
+_Path = tuple[Any, ...]
 
 
 class Caches:
@@ -66,34 +70,54 @@ def differs(old: object, new: object, outside: Iterable[object] = ()) -> bool:
         return False
 
 
-def filled_defaults(old: Any, new: Any) -> list[tuple[Any, Any]] | None:
-    """Pair the new values of a ``defaultdict`` with its default. None means that more than its keys was added."""
+def has_only_filled_keys(old: Any, new: Any) -> bool:
+    """Report whether a ``defaultdict`` has all its old keys, and its default under each new one."""
     if not isinstance(old, collections.defaultdict) or old.default_factory is None or not old.keys() <= new.keys():
-        return None
-    added, factory = new.keys() - old.keys(), old.default_factory
-    if added and isinstance(default := factory(), int | str | Decimal) and default == factory():
-        return [(default, new[key]) for key in added]
-    return [pair for key in added for pair in _blank_parts(factory(), new[key])]
+        return False
+    return all(_is_default(new[key], old.default_factory) for key in new.keys() - old.keys())
 
 
-def _blank_parts(default: Any, value: Any) -> list[tuple[Any, Any]]:
-    """Pair the zeros and the empty parts of a default. Any other part may be a time or an id, which differs each time."""
-    if is_blank(default) or type(default) is not type(value):
-        return [(default, value)]
-    if not isinstance(default, dict):
-        cls: type = type(default)
-        if not is_record_class(cls) or not examine(cls).layout or isinstance(default, UUID | Enum):
-            return []
-        default, value = held_values(default), held_values(value)
-    return [pair for name, part in default.items() if name in value for pair in _blank_parts(part, value[name])]
+def _is_default(value: object, factory: Callable[[], object]) -> bool:
+    default = factory()
+    changed = set(_differences(default, value, (), set()))
+    for _ in range(_SAMPLES):  # These show the parts that the factory draws at random.
+        if changed:
+            changed.difference_update(_differences(default, factory(), (), set()))
+    return not changed
+
+
+def _differences(default: Any, value: Any, path: _Path, seen: set[int]) -> Iterator[_Path]:
+    """Yield where a value differs from a default. Texts, large numbers and other values may be times or ids."""
+    if type(default) is not type(value):
+        yield path
+    elif (parts := _parts(default)) is None:
+        is_constant = isinstance(default, Enum) or (isinstance(default, int | float | Decimal) and abs(default) < 1e9)
+        if (is_constant or is_blank(default)) and differs(default, value):
+            yield path
+    elif id(default) not in seen:
+        seen.add(id(default))
+        others = _parts(value) or {}
+        if parts.keys() != others.keys():
+            yield path
+        for key in parts.keys() & others.keys():
+            yield from _differences(parts[key], others[key], (*path, key), seen)
+
+
+def _parts(value: Any) -> dict[Any, Any] | None:
+    cls: type = type(value)
+    if cls in (dict, list, tuple):
+        return value if cls is dict else dict(enumerate(value))
+    if is_record_class(cls) and examine(cls).layout and not isinstance(value, Enum | UUID | Mapping):
+        return {name: part for name, part in held_values(value).items() if not is_cached(cls, name)}
+    return None
 
 
 class _ByValue(Comparison):
     def _pair(self, old: Any, new: Any, contents: Callable[[Any], list[Any]]) -> list[tuple[Any, Any]] | None:
         cls = type(old)
         if cls is type(new):
-            if (filled := filled_defaults(old, new)) is not None:
-                return filled + [(value, new[key]) for key, value in old.items()]
+            if has_only_filled_keys(old, new):
+                return [(value, new[key]) for key, value in old.items()]
             if cls in (set, frozenset) and not all(each in new for each in old if _is_plain(each)):
                 return None
             if _is_equal_for_library(old, new):

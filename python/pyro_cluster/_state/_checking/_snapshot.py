@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 from .._storing._graph import are_scalars, is_scalar
 from .._storing._table import Table
-from ._caches import differs, filled_defaults
+from ._caches import has_only_filled_keys
 
 CONTAINERS = dict, list, set, collections.deque, bytearray
 _MISSING = object()
@@ -130,7 +130,4 @@ def _is_same(old: object, new: object) -> bool:
 
 
 def _is_filled(old: Any, new: Any) -> bool:
-    filled = filled_defaults(old, new)
-    if filled is None or not all(_is_same(value, new[key]) for key, value in old.items()):
-        return False
-    return not any(itertools.starmap(differs, filled))
+    return has_only_filled_keys(old, new) and all(_is_same(value, new[key]) for key, value in old.items())

@@ -13,7 +13,6 @@ from collections.abc import Iterator
 from types import CodeType, FunctionType
 from typing import Any
 
-_ROTATIONS = {"ROT_TWO": 2, "ROT_THREE": 3, "ROT_FOUR": 4}  # Python 3.10 has these in place of SWAP.
 _MULTIPLE_ASSIGNMENT = "BUILD_TUPLE", "UNPACK_SEQUENCE"
 _DEPTH = 64  # more values than one statement is likely to assign
 
@@ -119,12 +118,10 @@ def _stores(code: CodeType) -> Iterator[tuple[str, str | None]]:
                 yield argument, value if owner else None
         elif operation == "SWAP" and argument < _DEPTH:
             stack[-1], stack[-argument] = stack[-argument], stack[-1]
-        elif operation in _ROTATIONS:
-            stack.insert(1 - _ROTATIONS[operation], stack.pop())
         elif (operation, after.opname) == _MULTIPLE_ASSIGNMENT:
             stack[-argument:] = reversed(stack[-argument:])
         elif before is None or (before.opname, operation) != _MULTIPLE_ASSIGNMENT:
             growth = dis.stack_effect(instruction.opcode, instruction.arg, jump=False)
             stack = stack + [None] * growth if growth > 0 else stack[: growth - 1] + [None]
-            if operation.startswith("LOAD_") and operation.endswith(("ATTR", "METHOD")):
+            if operation.startswith("LOAD_") and operation.endswith("ATTR"):
                 stack[-1 - growth] = None

@@ -24,7 +24,7 @@ from .._storing._pickling import dumps
 from . import _literal_defaults
 from ._changed_hints import narrowed_hints
 from ._hint_forms import Form, hint_forms
-from ._own_code import MAX_HELPERS, OwnCode, is_library, written_code
+from ._own_code import MAX_HELPERS, Checksums, OwnCode, are_alike, is_library, written_code
 
 Default = Callable[[Any], object]
 """Makes the value of a field for a record."""
@@ -72,8 +72,8 @@ class Definition(NamedTuple):
 
     Stored data: releases up to 0.10 record neither this nor what follows.
     """
-    own_code: int | None = None
-    """A checksum of the application's part of the loading code. It is comparable under the same ``python``."""
+    own_code: Checksums | None = None
+    """The checksums of the application's part of the loading code. They are comparable under the same ``python``."""
     hints: dict[str, Form] | None = None
     """The type hints of the attributes, as far as they say anything about the values."""
     defaults: dict[str, int] | None = None
@@ -110,13 +110,13 @@ class Definition(NamedTuple):
         if self.code is None or other.code is None:
             return False
         if self.python is not None and self.python == other.python:
-            return self.own_code != other.own_code
+            return not are_alike(self.own_code, other.own_code)
         return bool(self.code) != bool(other.code)
 
     def has_same_code_as(self, other: Definition) -> bool:
         """Report whether the loading code is certainly unchanged. Across Pythons, neither method may be sure."""
         if self.python is not None and self.python == other.python:
-            return self.own_code == other.own_code
+            return are_alike(self.own_code, other.own_code)
         return self.code == other.code
 
     def has_other_defaults_than(self, other: Definition) -> bool:
@@ -186,7 +186,7 @@ class RecordClass:
             self.assigned,
             False,
             python=_PYTHON if load_code else None,
-            own_code=own_code.checksum() if load_code else None,
+            own_code=own_code.checksums() if load_code else None,
             hints=None if self.kind == "enum" else hint_forms(cls) or None,
             defaults=_used_defaults(cls, own_code) or None,
         )

@@ -65,7 +65,7 @@ def _checksums(
             actual = value_of(name)
             is_member = isinstance(actual, enum.Enum) and value == (..., actual.name)
             if is_member or actual == value:
-                yield f"{owner.__qualname__}.{name}", zlib.crc32(repr(value).encode())
+                yield f"{owner.__qualname__}.{name}", zlib.crc32(ascii(value).encode())
 
 
 def _literal(node: Any) -> object:

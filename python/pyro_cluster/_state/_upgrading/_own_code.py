@@ -1,4 +1,4 @@
-"""Finds the application's code that the loading hooks of a class use, and sums it up in a checksum."""
+"""Finds the application's code that the loading hooks of a class use, and sums it up in checksums."""
 
 from __future__ import annotations
 
@@ -20,6 +20,21 @@ _ATTRIBUTE_LOADS = ("LOAD_ATTR", "LOAD_METHOD", "LOAD_SUPER_ATTR")
 _USE_ALL_DEFAULTS = ("__init__", "__class__", "__dataclass_fields__", "model_fields", "model_validate")
 _OPPOSITES = {"TRUE": "FALSE", "FALSE": "TRUE", "NONE": "NOT_NONE", "NOT_NONE": "NONE"}
 
+Checksums = dict[str, list[int]]
+"""By name, the checksums of the functions that have it. The hooks have one together, as has each list of functions."""
+
+
+def are_alike(one: Checksums | None, other: Checksums | None) -> bool:
+    """Compare the code that two versions share.
+
+    The environment and the way of starting decide which helpers are found, so one that only either has does not count.
+    A call that was added or removed still shows in the checksum of its caller.
+    """
+    if one is None or other is None:
+        return one is other
+    pairs = ((set(one[name]), set(other[name])) for name in one.keys() & other.keys())
+    return all(first <= second or second <= first for first, second in pairs)
+
 
 class OwnCode:
     """The hooks of a class, and what they name. The code of other installed packages is left out."""
@@ -31,17 +46,24 @@ class OwnCode:
         """The classes that the functions name or construct."""
         self.attributes: set[str] = set()
         """The attributes that they read of ``self``."""
+        self._lists: dict[str, list[str]] = {}  # the names of the functions in each
         self._pending: list[tuple[types.FunctionType, type]] = []  # each with the class that its ``self`` has
         for hook in hooks:
             self._add(hook, cls)
         for function, owner in self._pending:  # the list grows meanwhile
             self._search(function, written_code(function), owner)
 
-    def checksum(self) -> int:
-        """Return a number that is the same in each process under one minor version of Python."""
-        written = (each for each in self.functions if each in self._hooks or not self._is_generated(each))
-        words = [_words(written_code(function), function.__doc__) for function in written]
-        return zlib.crc32(" ".join(words).encode(errors="replace"))
+    def checksums(self) -> Checksums:
+        """Return numbers that are the same in each process under one minor version of Python."""
+        words = {each: _words(written_code(each), each.__doc__) for each in self.functions}
+        undecorated = ([*_functions_in(hook)][-1] for hook in self._hooks)
+        texts = [("hooks()", " ".join(words.get(hook, "") for hook in undecorated))]
+        texts += ((f"{name}[]", " ".join(functions)) for name, functions in self._lists.items())
+        texts += ((written_code(each).co_name, words[each]) for each in words if not self._is_generated(each))
+        found: Checksums = {}
+        for name, text in sorted(set(texts)):
+            found.setdefault(name, []).append(zlib.crc32(text.encode(errors="replace")))
+        return found
 
     def _is_generated(self, function: types.FunctionType) -> bool:
         """Report whether a function is the constructor that a library has made of the fields, which may grow."""
@@ -55,10 +77,13 @@ class OwnCode:
         file = file or getattr(sys.modules.get(module or ""), "__file__", None)
         return package == self._class.__module__.partition(".")[0] or not (file and is_installed(file))
 
-    def _add(self, found: object, owner: type) -> None:
+    def _add(self, found: object, owner: type, name: str = "") -> None:
         """Take note of what a name stands for. A dict is not searched, since it may be a cache."""
         if type(found) in (list, tuple):
-            for function in filter(inspect.isfunction, found):  # type: ignore[call-overload]
+            functions = list(filter(inspect.isfunction, found))  # type: ignore[call-overload]
+            if functions:
+                self._lists[name] = [function.__name__ for function in functions]
+            for function in functions:
                 self._add(function, owner)
         elif isinstance(found, type):
             if found not in self.classes and self.is_own(found.__module__):
@@ -86,7 +111,7 @@ class OwnCode:
             if step.opname == "LOAD_GLOBAL":
                 builtin = step.argval if step.argval in ("super", "type") else builtin
                 top = function.__globals__.get(step.argval)
-                self._add(top, owner)
+                self._add(top, owner, step.argval)
             elif step.opname in _ATTRIBUTE_LOADS:
                 if step.opname == "LOAD_SUPER_ATTR":
                     before, builtin = owner, None
@@ -117,7 +142,7 @@ class OwnCode:
             self._add(holder, owner)
         values = [scope[name] for scope in scopes if name in scope]
         for value in values:
-            self._add(value, owner)
+            self._add(value, owner, name)
         return holder if name == "__class__" else next(iter(values), None)
 
 
@@ -164,7 +189,7 @@ def _words(constant: object, docstring: str | None = None) -> str:
             return " ".join(map(_words, constant))
         case frozenset():
             return " ".join(sorted(map(_words, constant)))
-    return repr(constant)
+    return ascii(constant)
 
 
 def _operations(code: types.CodeType) -> Iterator[str]:

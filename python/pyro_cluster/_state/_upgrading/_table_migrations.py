@@ -19,6 +19,7 @@ from .._storing._table_store import Store
 from ._application import Application
 from ._classes import Definition, RecordClass
 from ._comparison import declared_difference
+from ._own_code import are_alike
 from ._table_reader import DEFAULTS, EntryReader, Pins
 from ._table_schemas import Schema
 
@@ -85,7 +86,8 @@ class Migrations:
             # Stored data: without a record, a release may have served with today's version, under another Python.
             may_be_previous = reader is None and self._schemas.history(now).has_served_with_any_code
             # Unlike a release, this version records ``own_code`` for each class that has loading code.
-            has_same_code = reader and not reader.is_from_release and previous.own_code == now.definition.own_code
+            is_comparable = reader and not reader.is_from_release
+            has_same_code = is_comparable and are_alike(previous.own_code, now.definition.own_code)
             is_exempt = may_be_previous or has_same_code or self._refusals.is_internal(now.cls)
             has_new_code = not is_exempt and _has_other_code(now, previous)
             has_new_defaults = now.definition.has_other_defaults_than(previous)
