@@ -60,7 +60,21 @@ class Hinted:
 
     empty: typing.Tuple[()] = ()  # noqa: UP006
     anything: Any = 1
-    path: "pathlib.PurePath | None" = None
+    path: "pathlib.PurePath | None" = None  # noqa: UP037
+
+
+class Order:
+    """Has an attribute only sometimes, from a method that its constructor calls in a comprehension."""
+
+    def __init__(self, items: list[str]) -> None:
+        self.items = [str(self._add(item)) for item in items]
+
+    def _add(self, item: str) -> str:
+        self.latest = item
+        return item
+
+    def __eq__(self, other: object) -> bool:
+        return vars(self) == vars(other)
 
 
 class Bank(saved_states.Bank):
@@ -78,7 +92,7 @@ class Bank(saved_states.Bank):
 def values() -> list[Any]:
     records = [saved_states.accounts(kind)["zoë"] for kind in saved_states.KINDS]
     containers = [History([1], 5), Groups(list, a=[1]), Ordered(a=1)]
-    return [*records, *containers, Money("1.50"), Day(2026, 1, 2), Location("/a/b"), Cached([1.0]), Hinted()]
+    return [*records, *containers, Money("1.50"), Day(2026, 1, 2), Location("/a/b"), Cached([1.0]), Hinted(), Order([])]
 
 
 def comparable(value: Any) -> tuple[type, Any]:

@@ -32,7 +32,7 @@ def test_only_calls_that_are_atomic_and_raise_change_nothing(seed, mapping):
         before, raises = copy.deepcopy(model), False
         try:
             run(model)
-        except (KeyError, StopIteration):
+        except KeyError, StopIteration:
             raises, model = True, before if atomic else model
         with pytest.raises((KeyError, StopIteration)) if raises else contextlib.nullcontext():
             primary.call(run, False, atomic)

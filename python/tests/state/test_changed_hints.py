@@ -46,6 +46,13 @@ def converts(expression):
     return f"    def __setstate__(self, state):\n        value = state['value']\n        self.value = {expression}\n"
 
 
+def test_hint_that_only_type_checkers_know_hides_no_other(mapping):
+    source = "@dataclass\nclass Account:\n    value: {}\n    owner: Unimported = None\n"
+    state = Deployment(source.format("str"), mapping).write("shop.accounts[0] = Account('5')")
+    with pytest.raises(ValueError, match="hint of Account.value"):
+        Deployment(source.format("int"), mapping, state)
+
+
 @pytest.mark.parametrize(
     ("old", "new", "value"),
     [

@@ -74,6 +74,7 @@ CHANGES = {
     "constant of a default": ("collections.defaultdict(Cart)", "setattr({}['new'], 'left', 99)"),
     "list of a default": ("collections.defaultdict(Cart)", "{}['new'].items.append(1)"),
     "float as a default": ("collections.defaultdict(functools.partial(float, 100))", "{}.update(new=99.0)"),
+    "list in a frozendict": ("frozendict(ann=[1])", "{}['ann'].append(2)"),
     "setdefault": ("{}", "{}.setdefault('new', [])"),
     "member of a set": ("{(1, 2)}", "({0}.pop(), {0}.add((1, 3)))"),
     "order of an OrderedDict": ("collections.OrderedDict(a=1, b=2)", "{}.move_to_end('a')"),

@@ -24,6 +24,7 @@ HOLDERS = {"Shop": "type(shop)", "Account": "type(shop.accounts.setdefault(0, Ac
 CHANGES = {
     "value in a dict": ("{'ann': 1}", "{}.shared['ann'] = 2"),
     "nested list": ("{'ann': ([1],)}", "{}.shared['ann'][0].append(2)"),
+    "list in a frozendict": ("frozendict(ann=[1])", "{}.shared['ann'].append(2)"),
     "set": ("{1}", "{}.shared.clear()"),
     "counter": ("collections.Counter(a=1)", "{}.shared.update('ab')"),
     "defaultdict": ("collections.defaultdict(list)", "{}.shared['ann'].append(1)"),

@@ -67,6 +67,7 @@ def second(value, helpers="", members=""):
     ("source", "before", "after"),
     [
         (second("%s"), "a - b", "b - a"),
+        (second("%s"), "True", "False"),
         (second("1 if %s a else 2"), "", "not"),
         (second("1 if a is %s None else 2"), "", "not"),
         (second("cents(a)", "def cents(x, factor=%s): return x * factor"), "100", "10"),
@@ -82,7 +83,11 @@ def second(value, helpers="", members=""):
         (second("Money(a)", MONEY), "Level.LOW", "Level.HIGH"),
         (second("Money().unit", "class Money:\n    def __init__(self, unit=%s): self.unit = unit"), "1", "2"),
         (second("Money().unit", "class Money(pydantic.BaseModel):\n    unit: int = %s"), "1", "pydantic.Field(2)"),
-        (second("[f(a) for f in STEPS]", "def one(x): return 1\ndef two(x): return 2\nSTEPS = [%s]"), "one, two", "two"),
+        (
+            second("[f(a) for f in STEPS]", "def one(x): return 1\ndef two(x): return 2\nSTEPS = [%s]"),
+            "one, two",
+            "two",
+        ),
         (BY_CONSTRUCTOR.format("limit: int = %s"), "0", "500"),
     ],
 )
@@ -120,10 +125,14 @@ def test_computed_default_does_not_change_a_program(deploy, monkeypatch, default
     "helpers",
     [
         "def loud(x): return x * 1\ndef quiet(x): return x\nkeep = loud if os.environ['DEBUG'] else quiet",
-        "def trace(f): return functools.wraps(f)(lambda x: f(x)) if os.environ['DEBUG'] else f\n"
-        "@trace\ndef keep(x): return x",
-        "helpers = {}\nfile = '/checkout/util.py' if os.environ['DEBUG'] else '/site-packages/util.py'\n"
-        "exec(compile('def keep(x): return x', file, 'exec'), helpers)\nkeep = helpers['keep']",
+        (
+            "def trace(f): return functools.wraps(f)(lambda x: f(x)) if os.environ['DEBUG'] else f\n"
+            "@trace\ndef keep(x): return x"
+        ),
+        (
+            "helpers = {}\nfile = '/checkout/util.py' if os.environ['DEBUG'] else '/site-packages/util.py'\n"
+            "exec(compile('def keep(x): return x', file, 'exec'), helpers)\nkeep = helpers['keep']"
+        ),
     ],
     ids=["choice", "decorator", "installation"],
 )

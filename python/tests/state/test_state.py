@@ -75,7 +75,7 @@ VALUES = [
     collections.deque([1], maxlen=2),
     collections.defaultdict(list, a=[1]),
     collections.defaultdict(functools.partial(collections.defaultdict, decimal.Decimal)),
-    datetime.datetime(2026, 1, 2, tzinfo=datetime.timezone.utc),
+    datetime.datetime(2026, 1, 2, tzinfo=datetime.UTC),
     datetime.datetime(2026, 1, 2, tzinfo=zoneinfo.ZoneInfo("Europe/Paris")),
     datetime.timedelta(1),
     decimal.Decimal("0.10"),

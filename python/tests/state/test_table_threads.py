@@ -126,7 +126,7 @@ def test_calls_count_once_beside_a_thread_that_reads(seed):
             try:
                 list(latest[0].queue.items())
                 balances(latest[0])
-            except (RuntimeError, KeyError):
+            except RuntimeError, KeyError:
                 pass
 
     def credit(bank, key):

@@ -22,6 +22,7 @@ from .._upgrading._comparison import Comparison, is_cached
 from .._upgrading._lost_values import is_blank
 
 _SAMPLES = 16
+_TIME = 10**9  # From here on, a number may count the seconds since 1970.
 
 _Path = tuple[Any, ...]
 
@@ -91,7 +92,9 @@ def _differences(default: Any, value: Any, path: _Path, seen: set[int]) -> Itera
     if type(default) is not type(value):
         yield path
     elif (parts := _parts(default)) is None:
-        is_constant = isinstance(default, Enum) or (isinstance(default, int | float | Decimal) and abs(default) < 1e9)
+        is_constant = isinstance(default, Enum) or (
+            isinstance(default, int | float | Decimal) and -_TIME < default < _TIME
+        )
         if (is_constant or is_blank(default)) and differs(default, value):
             yield path
     elif id(default) not in seen:

@@ -52,6 +52,8 @@ class Snapshot:
                     waiting += items
             elif cls is tuple:
                 waiting += part
+            elif cls is frozendict:
+                waiting += part.values()
             elif cls is Table:
                 waiting.append(part._entries.added)
             elif cls is itertools.count:

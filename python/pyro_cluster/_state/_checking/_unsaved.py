@@ -20,7 +20,7 @@ from ._budget import Budget
 from ._snapshot import CONTAINERS, Attribute, Snapshot
 
 # The booleans are left out, since they usually mark something that is set up on first use.
-_DATA = frozenset({int, float, str, decimal.Decimal, tuple, frozenset, itertools.count, Table})
+_DATA = frozenset({int, float, str, decimal.Decimal, tuple, frozenset, frozendict, itertools.count, Table})
 
 
 class _Watch:

@@ -14,9 +14,9 @@ import sysconfig
 import zoneinfo
 from collections.abc import Callable, Iterable
 from pathlib import Path
-from typing import Any, TypeAlias, TypeGuard
+from typing import Any, TypeGuard
 
-Allowed: TypeAlias = "Callable[..., object] | str"
+type Allowed = Callable[..., object] | str
 """A class, a function, or the name of a package."""
 
 _EXCEPTIONS = [
@@ -24,9 +24,9 @@ _EXCEPTIONS = [
 ]
 _PATHS = "Path PosixPath WindowsPath PurePath PurePosixPath PureWindowsPath"
 
-# By module, as pickles name them. Python 3.13 and numpy 2 moved some, so those are here twice.
+# By module, as pickles name them. Stored data: Python 3.13 and numpy 2 moved some, so those are here twice.
 _STANDARD = {
-    "builtins": "bool bytearray bytes complex dict float frozenset int list range set slice str tuple "
+    "builtins": "bool bytearray bytes complex dict float frozendict frozenset int list range set slice str tuple "
     + " ".join(_EXCEPTIONS),
     "array": "array _array_reconstructor",
     "collections": "ChainMap Counter OrderedDict UserDict UserList UserString defaultdict deque",

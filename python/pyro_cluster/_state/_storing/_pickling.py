@@ -77,7 +77,7 @@ def describe(error: Exception) -> str:
     return str(error) if isinstance(error, pickle.PickleError) else f"{type(error).__name__}: {error}"
 
 
-# The pickler that is written in Python. A deeper stack would not help the fast one: it has a fixed limit since 3.12.
+# The pickler that is written in Python. A deeper stack would not help the fast one, which ignores the recursion limit.
 _PythonPickler: Any = pickle._Pickler
 
 

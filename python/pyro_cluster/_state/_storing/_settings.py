@@ -88,7 +88,7 @@ def _encode(value: object) -> bytes | None:
     if isinstance(value, int | float | Decimal):
         try:
             return b"number %x/%x" % value.as_integer_ratio()
-        except (OverflowError, ValueError):  # infinity or NaN
+        except OverflowError, ValueError:  # infinity or NaN
             return f"number {Decimal(value)}".encode()
     return b"none" if value is None else None
 

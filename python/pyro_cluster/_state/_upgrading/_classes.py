@@ -202,6 +202,14 @@ class RecordClass:
                 names.update(step.argval for step in _uses_of_self(method))
         return names.union(self.definition.hints or ())
 
+    @functools.cached_property
+    def required_attributes(self) -> list[str]:
+        """The part of ``assigned`` that every writer of the same class has recorded.
+
+        Stored data: before Python 3.12, a comprehension was a function of its own, which was not searched.
+        """
+        return sorted(_assigned_by_constructor(self.cls, in_comprehensions=False).intersection(self.assigned))
+
     def is_unchanged_since(self, written: Definition) -> bool:
         """Report whether the records of a stored definition load as they are, without any check."""
         today = self.definition
@@ -436,18 +444,32 @@ def _layout(cls: Any, kind: str, fields: Mapping[str, object]) -> list[str]:
     return sorted({step.argval for step in steps if step.opname == "STORE_ATTR"})
 
 
-def _assigned_by_constructor(cls: type) -> set[str]:
+def _assigned_by_constructor(cls: type, in_comprehensions: bool = True) -> set[str]:
     """Return the attributes of ``self`` that the steps of the constructor, and the methods that they name, assign."""
     steps = (_own_hook(cls, name) for name in ("__init__", "__post_init__", "__attrs_post_init__"))
     methods = [step for step in steps if step]
     assigned = set()
     for method in methods:  # the list grows meanwhile
+        skipped = () if in_comprehensions else _comprehensions(written_code(method))
         for step in _uses_of_self(method):
+            if step.offset in skipped:
+                continue
             if step.opname == "STORE_ATTR":
                 assigned.add(step.argval)
             elif (helper := _own_hook(cls, step.argval)) and helper not in methods:
                 methods.append(helper)
     return assigned
+
+
+def _comprehensions(code: types.CodeType) -> set[int]:
+    """Return the offsets of the instructions in the loops of comprehensions."""
+    offsets, has_begun = set[int](), False
+    for step in dis.get_instructions(code):
+        has_begun |= step.opname == "LOAD_FAST_AND_CLEAR"
+        if has_begun and step.opname == "FOR_ITER":
+            offsets.update(range(step.offset, step.argval))
+            has_begun = False
+    return offsets
 
 
 def _uses_of_self(method: types.FunctionType) -> Iterator[dis.Instruction]:
@@ -456,7 +478,7 @@ def _uses_of_self(method: types.FunctionType) -> Iterator[dis.Instruction]:
     for before, step in itertools.pairwise(dis.get_instructions(code)):
         owner = before.argval[-1] if isinstance(before.argval, tuple) and before.argval else before.argval
         is_of_self = before.opname.startswith("LOAD_") and (owner,) == code.co_varnames[:1]
-        if is_of_self and step.opname in ("STORE_ATTR", "LOAD_ATTR", "LOAD_METHOD"):
+        if is_of_self and step.opname in ("STORE_ATTR", "LOAD_ATTR"):
             yield step
 
 

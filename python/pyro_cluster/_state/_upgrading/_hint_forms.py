@@ -7,6 +7,7 @@ an equals sign, or a list of a container's name and the forms of its arguments. 
 
 from __future__ import annotations
 
+import annotationlib
 import ast
 import builtins
 import collections.abc
@@ -68,8 +69,8 @@ def _annotations(cls: type) -> dict[str, Any]:
     found: dict[str, Any] = {}
     with contextlib.suppress(Exception):  # The source is not always available.
         found.update(_annotations_in_constructor(vars(cls)["__init__"]))
-    with contextlib.suppress(Exception):  # From Python 3.14 on, this evaluates the hints.
-        found.update(inspect.get_annotations(cls))
+    with contextlib.suppress(Exception):  # This evaluates the hints, which may raise anything.
+        found.update(annotationlib.get_annotations(cls, format=annotationlib.Format.FORWARDREF))
     return found
 
 
@@ -137,8 +138,7 @@ class _Reader:
 
         if origin is Table:  # A method converts between the two only after the new hint has been deployed.
             origin = dict
-        has_arguments = arguments not in ((), ((),))  # Python 3.10 gives the latter for Tuple[()].
-        if origin.__module__ in _CONTAINER_MODULES and has_arguments and issubclass(origin, collections.abc.Iterable):
+        if origin.__module__ in _CONTAINER_MODULES and arguments and issubclass(origin, collections.abc.Iterable):
             return [[origin.__qualname__, *([] if each is ... else self._form(each) for each in arguments)]]
         generic = getattr(origin, "__pydantic_generic_metadata__", {}).get("origin")
         return [(generic or origin).__qualname__, *_PROMOTED.get(origin, ())]

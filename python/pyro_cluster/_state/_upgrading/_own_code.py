@@ -16,7 +16,8 @@ from .._storing._allowlist import is_installed
 MAX_HELPERS = 50
 _LIBRARIES = sys.stdlib_module_names | {"attr", "msgspec", "pydantic"}
 _OPERATORS = ("BINARY_", "INPLACE_", "UNARY_", "COMPARE_OP", "CONTAINS_OP", "IS_OP")
-_ATTRIBUTE_LOADS = ("LOAD_ATTR", "LOAD_METHOD", "LOAD_SUPER_ATTR")
+_ATTRIBUTE_LOADS = ("LOAD_ATTR", "LOAD_SUPER_ATTR")
+_INLINE_CONSTANTS = ("LOAD_SMALL_INT", "LOAD_COMMON_CONSTANT")  # such as 1 and True, which co_consts lacks
 _USE_ALL_DEFAULTS = ("__init__", "__class__", "__dataclass_fields__", "model_fields", "model_validate")
 _OPPOSITES = {"TRUE": "FALSE", "FALSE": "TRUE", "NONE": "NOT_NONE", "NOT_NONE": "NONE"}
 
@@ -81,8 +82,7 @@ class OwnCode:
         """Take note of what a name stands for. A dict is not searched, since it may be a cache."""
         if type(found) in (list, tuple):
             functions = list(filter(inspect.isfunction, found))  # type: ignore[call-overload]
-            if functions:
-                self._lists[name] = [function.__name__ for function in functions]
+            self._lists[name] = [function.__name__ for function in functions]
             for function in functions:
                 self._add(function, owner)
         elif isinstance(found, type):
@@ -105,7 +105,7 @@ class OwnCode:
         top: object = None  # the latest value, if it is known. A class also stands for its instances.
         builtin = None  # "super" or "type", until that is called
         for step in dis.get_instructions(code):
-            if step.opname in ("PRECALL", "EXTENDED_ARG", "NOP"):
+            if step.opname in ("EXTENDED_ARG", "NOP"):
                 continue
             before, top = top, None
             if step.opname == "LOAD_GLOBAL":
@@ -172,7 +172,7 @@ def _functions_in(found: object) -> Iterator[types.FunctionType]:
 
 
 def _loaded_variables(step: dis.Instruction) -> tuple[str, ...]:
-    """Return the local variables that an instruction loads. Newer Pythons join two steps into one instruction."""
+    """Return the local variables that an instruction loads. One instruction may stand for two steps."""
     if "LOAD_FAST" not in step.opname and step.opname != "LOAD_DEREF" or step.opname == "LOAD_FAST_AND_CLEAR":
         return ()
     names = step.argval if isinstance(step.argval, tuple) else (step.argval,)
@@ -201,14 +201,14 @@ def _operations(code: types.CodeType) -> Iterator[str]:
     loaded: list[str] = []
     steps = [step for step in dis.get_instructions(code) if step.opname not in ("NOT_TAKEN", "EXTENDED_ARG", "NOP")]
     for step, after in itertools.pairwise(steps):
-        if step.opname == "LOAD_SMALL_INT":
-            yield str(step.arg)
-        if step.opname in ("LOAD_CONST", "LOAD_SMALL_INT", "LOAD_GLOBAL", "LOAD_ATTR"):
+        if step.opname in _INLINE_CONSTANTS:
+            yield f"{step.opname}{step.arg}"
+        if step.opname in ("LOAD_CONST", "LOAD_GLOBAL", "LOAD_ATTR", *_INLINE_CONSTANTS):
             loaded.append(_words(step.argval))
         elif step.opname.startswith(_OPERATORS):
             yield f"{loaded[-2:]}{step.opname}{step.arg}"
-        elif (condition := step.opname.partition("_IF_")[2].removesuffix("_OR_POP")) in _OPPOSITES:
-            # From 3.12 on, a conditional jump back is the opposite condition followed by a plain jump.
+        elif (condition := step.opname.partition("_IF_")[2]) in _OPPOSITES:
+            # A conditional jump back is the opposite condition followed by a plain jump.
             yield f"{loaded[-1:]}{_OPPOSITES[condition] if after.opname == 'JUMP_BACKWARD' else condition}"
         else:
             loaded += (f"#{variables.index(name)}" for name in _loaded_variables(step))

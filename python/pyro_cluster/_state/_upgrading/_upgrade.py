@@ -242,7 +242,7 @@ class Upgrade:
                     vars(record)[name] = default(record)
         if written.assigned is not None:
             known = {*written.assigned, *(written.layout or ())}
-            for name in now.assigned:
+            for name in now.required_attributes:
                 if name not in known and not hasattr(record, name):
                     error = UnpicklingError(f"stored records lack {now.name}.{name}: set it in __setstate__")
                     self._refuse(change, error)
