@@ -13,7 +13,7 @@ def wait_until_reachable(check: Callable[[], object], timeout: float = 60) -> No
         try:
             check()
             return
-        except (pc.NamingError, pc.NotExecuted, pc.OutcomeUnknown):
+        except pc.NamingError, pc.NotExecuted, pc.OutcomeUnknown:
             if time.monotonic() >= deadline:
                 raise
         time.sleep(0.5)

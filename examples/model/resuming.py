@@ -1,14 +1,11 @@
 """Continues a stream at another member if its server dies."""
 
 from collections.abc import Callable, Iterable, Iterator
-from typing import TypeVar
 
 import pyro_cluster as pc
 
-T = TypeVar("T")
 
-
-def resumed(open_stream: Callable[[list[T]], Iterable[T]], attempts: int = 3) -> Iterator[T]:
+def resumed[T](open_stream: Callable[[list[T]], Iterable[T]], attempts: int = 3) -> Iterator[T]:
     """Yield each item once. ``open_stream`` gets the items so far, and continues after them."""
     received: list[T] = []
     for attempts_left in reversed(range(attempts)):

@@ -8,7 +8,7 @@ import time
 import weakref
 from collections.abc import Callable
 from datetime import timedelta
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 import psycopg
 import pyro_cluster as pc
@@ -16,7 +16,6 @@ from psycopg.conninfo import conninfo_to_dict
 from psycopg.types.json import Json
 from psycopg_pool import ConnectionPool
 
-T = TypeVar("T")
 log = logging.getLogger(__name__)
 
 TIMEOUT = 10.0  # seconds, for work without a caller's deadline
@@ -105,7 +104,7 @@ class Database:
 
         self.transact(work)
 
-    def transact(self, work: Callable[[psycopg.Connection], T], timeout: float | None = None) -> T:
+    def transact[T](self, work: Callable[[psycopg.Connection], T], timeout: float | None = None) -> T:
         """Run work in a transaction, and retry until the timeout. Work may commit twice if a connection breaks."""
         deadline = time.monotonic() + (TIMEOUT if timeout is None else timeout)
         cause = None
@@ -126,7 +125,7 @@ class Database:
                 time.sleep(random.uniform(0.01, 0.1))
         raise TimeoutError("no writable database answered in time: the outcome is unknown") from cause
 
-    def once(self, work: Callable[[psycopg.Connection], T], label: str | None = None) -> T:
+    def once[T](self, work: Callable[[psycopg.Connection], T], label: str | None = None) -> T:
         """Commit work once for the current call. Every attempt gets its result, which must be JSON, or its ValueError.
 
         A call may make several writes, each in its own transaction. All but the first need a label that says what they

@@ -24,7 +24,7 @@ def deposit(rng: Random) -> None:
 
 
 @load.around  # before the load, and after the last fault has healed
-def each_deposit_counts_once() -> Generator[None, Any, None]:
+def each_deposit_counts_once() -> Generator[None, Any]:
     before = sum(map(bank.balance, NAMES))
     run = yield
     gain = sum(map(bank.balance, NAMES)) - before

@@ -52,7 +52,7 @@ def deposit(rng: random.Random) -> None:
 
 
 @load.around
-def no_money_is_lost_or_made() -> Generator[None, Any, None]:
+def no_money_is_lost_or_made() -> Generator[None, Any]:
     for name in NAMES:
         bank.deposit(name, Decimal(200))
     before = bank.total()
@@ -62,7 +62,7 @@ def no_money_is_lost_or_made() -> Generator[None, Any, None]:
 
 
 @load.around
-def each_transfer_counts_once_and_gets_its_receipt() -> Generator[None, Any, None]:
+def each_transfer_counts_once_and_gets_its_receipt() -> Generator[None, Any]:
     before = bank.count_transfers()
     run = yield
     transfers = bank.count_transfers() - before

@@ -11,7 +11,7 @@ with pc.connect() as cluster:
     charge = payments.charge_once if "--once" in sys.argv else payments.charge
     try:
         charge(sys.argv[1], Decimal("4.50"))
-    except (pc.NotExecuted, pc.NamingError):
+    except pc.NotExecuted, pc.NamingError:
         print("not paid: it is safe to try again")
     except pc.OutcomeUnknown:
         print("perhaps paid: check before you try again")

@@ -23,7 +23,7 @@ def buy(rng: random.Random) -> None:
 
 
 @load.around
-def each_order_takes_one_packet() -> Generator[None, Any, None]:
+def each_order_takes_one_packet() -> Generator[None, Any]:
     shop.restock("tea", 10_000)
     before = shop.in_stock()["tea"]
     run = yield

@@ -16,7 +16,7 @@ import sys
 import time
 from collections.abc import Awaitable, Callable
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any, Protocol, TypeAlias
+from typing import Any, Protocol
 
 import numpy as np
 import pyro_cluster as pc
@@ -26,8 +26,8 @@ from pyro_cluster._settings._duration import parse_duration
 from pyro_cluster.testing import LocalCluster
 from systems import NO_HTTP_PROXY
 
-Array: TypeAlias = NDArray[np.float32]
-Figures: TypeAlias = dict[str, float]
+type Array = NDArray[np.float32]
+type Figures = dict[str, float]
 
 SIZE = 16 << 20  # bytes
 WARM_UP = 3  # calls

@@ -24,7 +24,7 @@ from collections import Counter
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, TypeAlias
+from typing import Any
 
 import groups
 import peers
@@ -35,7 +35,7 @@ from peers import GROUP_SIZE, LEAST_SHARE, TASKS, counted_add, take_count
 from pyro_cluster._settings._duration import parse_duration
 from pyro_cluster.testing import LocalCluster
 
-Figures: TypeAlias = dict[str, float]
+type Figures = dict[str, float]
 
 DEADLINE = 10  # seconds for a call in each system, which is the default of this package
 SLEEP = 1  # seconds
@@ -257,7 +257,7 @@ async def beside_large_replies(group: Group, client: Client, seconds: float) -> 
     return {LATENCY: 1000 * longest}
 
 
-Workload: TypeAlias = Callable[[Group, Client, float], Awaitable[Figures]]
+type Workload = Callable[[Group, Client, float], Awaitable[Figures]]
 
 
 def serve(system: str, site: Site, name: str) -> tuple[str, int]:

@@ -15,12 +15,12 @@ from collections.abc import Awaitable, Callable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, TypeAlias
+from typing import Any
 
 import pyro_cluster as pc
 
 # Makes one call, and returns the index of the server that answered.
-Caller: TypeAlias = Callable[[], Awaitable[int]]
+type Caller = Callable[[], Awaitable[int]]
 
 HOST = "127.0.0.1"
 GROUP = "worker"

@@ -15,15 +15,15 @@ from collections.abc import Awaitable, Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Protocol, TypeAlias
+from typing import Any, Protocol
 
 import pyro_cluster as pc
 from pyro_cluster._settings._config import find_program
 from pyro_cluster.testing import LocalCluster
 from systems import NO_HTTP_PROXY, Service, start_ice
 
-Add: TypeAlias = Callable[[int, int], int]
-AsyncAdd: TypeAlias = Callable[[int, int], Awaitable[int]]
+type Add = Callable[[int, int], int]
+type AsyncAdd = Callable[[int, int], Awaitable[int]]
 
 HOST = "127.0.0.1"
 

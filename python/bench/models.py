@@ -65,7 +65,7 @@ def compare(call: Callable[..., object], models: list[Row] | list[Order]) -> str
 def main() -> None:
     rows = [Row(id=i, name=f"customer {i}", price=i * 1.5, paid=True) for i in range(COUNT)]
     partial_rows = [Row(id=row.id, name=row.name, price=row.price) for row in rows]
-    now = datetime.datetime.now(datetime.timezone.utc)
+    now = datetime.datetime.now(datetime.UTC)
     orders = [Order(row=row, due=now, tags=["new"]) for row in rows]
     with (
         LocalCluster(nodes=1) as nodes,

@@ -6,9 +6,7 @@ import enum
 import inspect
 import re
 from collections.abc import Callable
-from typing import Any, TypeVar
-
-F = TypeVar("F", bound=Callable[..., Any])
+from typing import Any
 
 _MARK = "_pyro_cluster_contract"
 
@@ -22,7 +20,7 @@ class Contract(enum.IntEnum):
     NUMBERED = 4  # the servers deduplicate calls by their idempotency key
 
 
-def read_only(method: F) -> F:
+def read_only[F: Callable[..., Any]](method: F) -> F:
     """Declare that a method changes nothing, so that a call whose reply is lost is sent again.
 
     The caller then sees a result where it would otherwise get `OutcomeUnknown`. A replicated object also runs such a
@@ -52,7 +50,7 @@ def read_only(method: F) -> F:
     return _mark(method, Contract.READ_ONLY)
 
 
-def idempotent(method: F) -> F:
+def idempotent[F: Callable[..., Any]](method: F) -> F:
     """Declare that running a method twice does no harm, so that a call whose reply is lost is sent again.
 
     The repetition may run on another member, and may arrive after the calls of other clients. So a plain setter is
@@ -83,7 +81,7 @@ def idempotent(method: F) -> F:
     return _mark(method, Contract.IDEMPOTENT)
 
 
-def _mark(method: F, contract: Contract) -> F:
+def _mark[F: Callable[..., Any]](method: F, contract: Contract) -> F:
     function = getattr(method, "__func__", method)  # staticmethod, classmethod
     if not callable(function) or inspect.isclass(function):
         raise TypeError(f"@{contract.name.lower()} is for methods, not for {method!r}")

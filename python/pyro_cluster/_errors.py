@@ -26,7 +26,7 @@ from __future__ import annotations
 
 import types
 from collections.abc import Callable, Iterable, Mapping
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:  # Pyro5 has no type annotations
 
@@ -63,22 +63,19 @@ else:
     )
 
 
-_Error = TypeVar("_Error", bound=type[Exception])
-
-
-def public_name(cls: _Error) -> _Error:
+def public_name[E: type[Exception]](cls: E) -> E:
     """Make tracebacks show an exported exception as ``pyro_cluster.NAME``, without its private module."""
     cls.__module__ = "pyro_cluster"
     return cls
 
 
-def shown_as(public: type[Exception]) -> Callable[[_Error], _Error]:
+def shown_as[E: type[Exception]](public: type[Exception]) -> Callable[[E], E]:
     """Make tracebacks and pickles name an internal exception by the base class that programs can catch."""
 
     def reduce(error: Exception) -> object:
         return public, error.args, vars(error)
 
-    def rename(cls: _Error) -> _Error:
+    def rename(cls: E) -> E:
         cls.__module__ = public.__module__
         cls.__qualname__ = public.__qualname__
         cls.__reduce__ = reduce  # type: ignore[assignment]

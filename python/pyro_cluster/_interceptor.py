@@ -9,7 +9,7 @@ import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from types import TracebackType
-from typing import Any, TypeAlias
+from typing import Any
 
 from ._codec._packed import SCALARS_AND_BYTES
 
@@ -51,7 +51,7 @@ class Invocation:
     annotations: dict[str, bytes]
 
 
-Interceptor: TypeAlias = Callable[[Invocation], contextlib.AbstractContextManager[object]]
+type Interceptor = Callable[[Invocation], contextlib.AbstractContextManager[object]]
 
 _FORM = "want a function that takes the call and returns a context manager, as with @contextlib.contextmanager"
 

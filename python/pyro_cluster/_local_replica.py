@@ -8,7 +8,7 @@ import os
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Generic, TypeVar, cast, overload
+from typing import Any, Self, cast, overload
 
 from Pyro5.errors import PyroError
 
@@ -25,12 +25,9 @@ from ._state._replica_state import MAX_TABLE_BYTES, ReplicaState
 from ._state._state_file import damage_of, is_damaged, read_state, write_state
 from ._state._storing._allowlist import Allowed
 
-T = TypeVar("T")
-D = TypeVar("D")
-
 
 @dataclass(frozen=True)
-class Published(Generic[D]):
+class Published[D]:
     """An event that a call has committed. You get it from `LocalReplica.published`.
 
     Attributes:
@@ -46,7 +43,7 @@ class Published(Generic[D]):
     delay: float
 
 
-class LocalReplica(Generic[T]):
+class LocalReplica[T]:
     """A replicated object within this process, for which no node runs.
 
     The real server code converts the arguments, runs the calls, rolls them back, and checks a stored state. What the
@@ -117,7 +114,7 @@ class LocalReplica(Generic[T]):
             self._cluster = stack.enter_context(Cluster(client))
             self._cleanup = stack.pop_all()
 
-    def __enter__(self) -> LocalReplica[T]:
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(self, *exc_info: object) -> None:
@@ -140,7 +137,7 @@ class LocalReplica(Generic[T]):
         return self._cluster.proxy(self._server.uri, type(self._initial), handshake=self._leader.handshake(caller))
 
     @overload
-    def published(self, topic: str, type: Callable[..., D]) -> list[Published[D]]: ...
+    def published[D](self, topic: str, type: Callable[..., D]) -> list[Published[D]]: ...
 
     @overload
     def published(self, topic: str, type: object = None) -> list[Published[Any]]: ...
@@ -224,7 +221,7 @@ class LocalReplica(Generic[T]):
             return self._leader.parts.copy()
 
 
-def _reusable(items: Iterable[T]) -> Iterable[T]:
+def _reusable[T](items: Iterable[T]) -> Iterable[T]:
     """Return what can be iterated again. A mistaken value, such as one string, stays for the server to refuse."""
     return tuple(items) if isinstance(items, Iterator) else items
 

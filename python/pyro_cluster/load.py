@@ -29,12 +29,11 @@ import inspect
 import random
 from collections.abc import Callable, Generator, Iterable
 from dataclasses import dataclass
-from typing import Any, TypeVar, overload
+from typing import Any, overload
 
 __all__ = ["around", "task"]
 
-_TaskFunction = TypeVar("_TaskFunction", bound=Callable[[random.Random], object] | Callable[[], object])
-_CheckFunction = TypeVar("_CheckFunction", bound=Callable[[], Generator[None, Any, None]])
+type _TaskFunction = Callable[[random.Random], object] | Callable[[], object]
 
 _MAX_WEIGHT = 1_000_000  # as in loadtest/internal/traffic
 
@@ -49,22 +48,20 @@ class _Task:
 # The load tester reads these two after it has imported the script (loadtest/internal/script/runner.py).
 # It may be of another release than this package, so their form must stay.
 _tasks: dict[str, _Task] = {}
-_checks: list[Callable[[], Generator[None, Any, None]]] = []
+_checks: list[Callable[[], Generator[None, Any]]] = []
 
 
 @overload
-def task(function: _TaskFunction, /) -> _TaskFunction: ...
+def task[F: _TaskFunction](function: F, /) -> F: ...
 
 
 @overload
-def task(
-    *, weight: int = 1, expected: Iterable[type[BaseException]] = ()
-) -> Callable[[_TaskFunction], _TaskFunction]: ...
+def task[F: _TaskFunction](*, weight: int = 1, expected: Iterable[type[BaseException]] = ()) -> Callable[[F], F]: ...
 
 
-def task(
-    function: _TaskFunction | None = None, /, *, weight: int = 1, expected: Iterable[type[BaseException]] = ()
-) -> _TaskFunction | Callable[[_TaskFunction], _TaskFunction]:
+def task[F: _TaskFunction](
+    function: F | None = None, /, *, weight: int = 1, expected: Iterable[type[BaseException]] = ()
+) -> F | Callable[[F], F]:
     """Declare a function as a task, which the load tester runs again and again, on several threads at once.
 
     If the function has a parameter, it gets a `random.Random` that follows `--seed`. If it returns, the task is *ok*.
@@ -99,7 +96,7 @@ def task(
         raise ValueError(f"weight is {weight!r}, want a whole number from 1 to {_MAX_WEIGHT}")
     classes = _exception_classes(expected)
 
-    def declare(function: _TaskFunction) -> _TaskFunction:
+    def declare(function: F) -> F:
         name = _name_of_task(function)
         if name in _tasks:
             raise ValueError(f"two tasks are called {name}: give each function a name of its own")
@@ -109,7 +106,7 @@ def task(
     return declare if function is None else declare(function)
 
 
-def around(function: _CheckFunction) -> _CheckFunction:
+def around[F: Callable[[], Generator[None, Any]]](function: F) -> F:
     """Declare a generator function as a check that surrounds the load.
 
     The part before its `yield` runs before the first task. The part after it runs when all tasks have ended, and the

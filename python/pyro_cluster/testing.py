@@ -34,6 +34,7 @@ import tempfile
 import time
 from collections.abc import Mapping, Sequence
 from pathlib import Path
+from typing import Self
 
 from ._local_replica import LocalReplica
 from ._settings._config import find_program
@@ -102,7 +103,7 @@ class LocalCluster:
         self._paused: set[int] = set()
         self._cleanup = contextlib.ExitStack()
 
-    def __enter__(self) -> LocalCluster:  # noqa: PYI034 (typing.Self needs Python 3.11)
+    def __enter__(self) -> Self:
         self.open()
         return self
 

@@ -43,7 +43,7 @@ unsent: collections.deque[bytes] = collections.deque()
 def encode(reply: Message) -> bytes:
     try:
         return msgspec.json.encode(reply)
-    except (TypeError, UnicodeEncodeError):
+    except TypeError, UnicodeEncodeError:
         # Only the slower json takes a subclass of str, or the lone surrogates that the name of a file may have.
         return json.dumps(reply).encode()
 
@@ -211,7 +211,7 @@ class Checks:
     """The generators of ``@load.around``. Both halves of each run in the main thread."""
 
     def __init__(self) -> None:
-        self._open: dict[int, Generator[None, Any, None]] = {}
+        self._open: dict[int, Generator[None, Any]] = {}
 
     def advance(self, request: Message) -> Message:
         try:

@@ -6,10 +6,9 @@ import asyncio
 import contextlib
 import inspect
 import ssl
-import sys
 from collections.abc import Awaitable, Callable, Coroutine, Generator, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from typing import TYPE_CHECKING, Any, Literal, TypeVar, cast, overload
+from typing import Any, Literal, Self, cast, overload
 
 from .._interceptor import Interceptor
 from .._io._asyncio import AsyncioRuntime
@@ -23,11 +22,6 @@ from .._settings import _config
 from ._core import DEFAULT_MAX_CONNECTIONS, DEFAULT_TIMEOUT, Client
 from ._options import ExceptionClasses, check_options
 from ._proxy import AsyncProxy, stub
-
-if TYPE_CHECKING:
-    from typing_extensions import Self
-
-T = TypeVar("T")
 
 
 @overload
@@ -137,10 +131,7 @@ def connect(
 
 
 # Programs may treat connect as a coroutine function. By this mark, mock.patch replaces it with an AsyncMock.
-if sys.version_info >= (3, 12):
-    inspect.markcoroutinefunction(connect)
-else:
-    vars(connect)["_is_coroutine"] = vars(asyncio.coroutines)["_is_coroutine"]
+inspect.markcoroutinefunction(connect)
 
 
 async def _connect(new_client: Callable[[], Client]) -> Cluster:
@@ -193,7 +184,7 @@ class Cluster:
     ) -> AsyncProxy: ...
 
     @overload
-    def proxy(
+    def proxy[T](
         self,
         name: str,
         cls: Callable[..., T],
@@ -259,7 +250,7 @@ class Cluster:
         options = check_options(retry_on, hedge_after, silence_timeout)
         return AsyncProxy(self._client, name, cls, timeout, serializer, handshake, max_crashes, options)
 
-    def stub(
+    def stub[T](
         self,
         name: str,
         cls: Callable[..., T],
@@ -557,7 +548,7 @@ class Cluster:
         await self._publisher.broadcast(topic, data, type)
 
     @overload
-    def subscribe(
+    def subscribe[T](
         self,
         topics: str | Sequence[str],
         *,

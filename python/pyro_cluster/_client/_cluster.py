@@ -5,7 +5,7 @@ from __future__ import annotations
 import ssl
 import threading
 from collections.abc import Callable, Iterable, Sequence
-from typing import TYPE_CHECKING, Any, TypeVar, overload
+from typing import Any, Self, overload
 
 from .._interceptor import Interceptor
 from .._io._blocking import BlockingRuntime
@@ -20,11 +20,6 @@ from .._settings import _config
 from ._core import DEFAULT_MAX_CONNECTIONS, DEFAULT_TIMEOUT, Client
 from ._options import ExceptionClasses, check_options
 from ._proxy import Proxy
-
-if TYPE_CHECKING:
-    from typing_extensions import Self
-
-T = TypeVar("T")
 
 
 def connect(
@@ -139,7 +134,7 @@ class Cluster:
     ) -> Proxy: ...
 
     @overload
-    def proxy(
+    def proxy[T](
         self,
         name: str,
         cls: Callable[..., T],  # not type[T], for which type checkers refuse protocols and abstract classes
@@ -482,7 +477,7 @@ class Cluster:
         run(self._publisher.broadcast(topic, data, type))
 
     @overload
-    def subscribe(
+    def subscribe[T](
         self,
         topics: str | Sequence[str],
         *,

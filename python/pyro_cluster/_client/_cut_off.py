@@ -81,6 +81,6 @@ class CutOffNodes:
             link = await self._nodes.dial(node, EVENT_SERVICE, timeout, SERIALIZER)
             with contextlib.closing(link):
                 await link.call("close_stream", "", timeout=timeout, annotations=_ASKING)
-        except (PyroError, OSError):
+        except PyroError, OSError:
             return False
         return True

@@ -35,7 +35,7 @@ class HostAddresses:
             return False
         try:
             endpoints = await Endpoint(host, 0).expand(self._runtime, deadline)
-        except (OSError, ValueError):
+        except OSError, ValueError:
             self._answers[host] = known, -math.inf  # The last answer stands until a lookup succeeds.
             return False
         ips = [endpoint.ip for endpoint in endpoints]

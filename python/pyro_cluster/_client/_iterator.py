@@ -152,7 +152,7 @@ class AsyncRemoteIterator:
                 self._session.post(connection, self._closing())
             else:
                 connection.stream.send_nowait(connection.request(self._closing(), oneway=True))
-        except (IndexError, OSError):
+        except IndexError, OSError:
             self._connection.close()
         self._release()
 

@@ -11,7 +11,7 @@ import inspect
 import itertools
 import sys
 from collections.abc import AsyncIterator, Callable, Coroutine, Generator, Hashable, Iterator
-from typing import TYPE_CHECKING, Any, Concatenate, Generic, NoReturn, ParamSpec, TypeVar, cast, overload
+from typing import Any, Concatenate, NoReturn, Self, cast, overload
 
 from Pyro5.core import URI
 
@@ -30,17 +30,6 @@ from ._group import Group
 from ._ineffective_options import warn_of_ineffective_options
 from ._iterator import AsyncRemoteIterator, RemoteIterator
 from ._options import NO_OPTIONS, Options
-
-if TYPE_CHECKING:
-    import typing_extensions
-    from typing_extensions import Self
-
-    T = typing_extensions.TypeVar("T", default=Any)
-else:
-    T = TypeVar("T")
-
-P = ParamSpec("P")
-R = TypeVar("R")
 
 _Starter = Callable[[tuple[Any, ...], dict[str, Any]], Coroutine[Any, Any, Any]]
 
@@ -300,7 +289,7 @@ class Proxy(_Base):
         yield from self._invoke("__iter__")
 
 
-class AsyncProxy(_Base, Generic[T]):
+class AsyncProxy[T = Any](_Base):
     """Calls a remote object from asyncio, and fails over between its servers.
 
     You get one from `pyro_cluster.aio.Cluster.proxy`, and do not construct it yourself. Tasks can share it, and their
@@ -349,17 +338,17 @@ class AsyncProxy(_Base, Generic[T]):
         return {}
 
     @overload
-    def __getitem__(
+    def __getitem__[**P, R](
         self, method: Callable[Concatenate[T, P], Coroutine[Any, Any, R]]
     ) -> Callable[P, Coroutine[Any, Any, R]]: ...
 
     @overload
-    def __getitem__(
+    def __getitem__[**P, R](
         self, method: Callable[Concatenate[T, P], Iterator[R]]
     ) -> Callable[P, Coroutine[Any, Any, AsyncIterator[R]]]: ...
 
     @overload
-    def __getitem__(self, method: Callable[Concatenate[T, P], R]) -> Callable[P, Coroutine[Any, Any, R]]: ...
+    def __getitem__[**P, R](self, method: Callable[Concatenate[T, P], R]) -> Callable[P, Coroutine[Any, Any, R]]: ...
 
     def __getitem__(self, method: Callable[..., Any]) -> Callable[..., Any]:
         """Select a method in a way that type checkers can follow, as in `await shop[Shop.order](items)`.
@@ -411,7 +400,7 @@ def _add_generator(proxy: AsyncProxy, name: str) -> None:
     vars(proxy)["_generators"] = (*proxy._generators, name)
 
 
-def by_key(proxy: R, key: str) -> R:
+def by_key[R](proxy: R, key: str) -> R:
     """Return a proxy whose calls go to the member of a group that has a key.
 
     All clients, in Python and in Go, send a key to the same member while that member is alive, and otherwise to the

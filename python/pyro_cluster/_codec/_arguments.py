@@ -94,7 +94,7 @@ def _note_digits(annotation: bytes, arguments: Mapping[Any, Any], notes: Notes) 
     for *path, text in json.loads(annotation):
         try:
             number: Any = functools.reduce(operator.getitem, path, arguments)
-        except (LookupError, TypeError):
+        except LookupError, TypeError:
             continue  # a dict that stands for a class or for bytes has been converted
         if type(number) is float and number == float(text):
             notes.add_digits(number, text)

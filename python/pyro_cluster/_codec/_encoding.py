@@ -76,7 +76,7 @@ class ClientCodec:
         for name, value in (*enumerate(args, 1), *kwargs.items()):
             try:
                 _values.dump(self._serializer, _packed.expand(value))
-            except (TypeError, ValueError, errors.SerializeError):
+            except TypeError, ValueError, errors.SerializeError:
                 return str(name)
         return ""
 

@@ -18,7 +18,7 @@ import math
 import struct
 import uuid
 from collections.abc import Mapping
-from typing import Any, TypeAlias
+from typing import Any
 
 from Pyro5 import config
 from Pyro5.protocol import FLAGS_CORR_ID, MSG_INVOKE, MSG_RESULT
@@ -28,8 +28,8 @@ from ._encoding import is_envelope, open_envelope
 from ._values import SERPENT
 from ._wire import HEADER_SIZE, MAGIC, MIN_COMPRESSED, PREFIX, Message
 
-_Call: TypeAlias = tuple[str, str, tuple[Any, ...], dict[str, Any]]
-Request: TypeAlias = tuple[int, bytes, float, bytes, bool, dict[str, Any], _Call]
+type _Call = tuple[str, str, tuple[Any, ...], dict[str, Any]]
+type Request = tuple[int, bytes, float, bytes, bool, dict[str, Any], _Call]
 """The sequence number, the correlation id, the milliseconds, the call id, whether it may get pushback, the end-to-end
 annotations, and the call.
 

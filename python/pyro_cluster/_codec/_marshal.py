@@ -42,7 +42,7 @@ def parse(payload: bytes, strict: bool = False) -> Any:
     reader = _Reader(payload, strict)
     try:
         return reader.read()
-    except (IndexError, struct.error):
+    except IndexError, struct.error:
         reason = "the message ends too early"
     except (ValueError, TypeError) as error:  # A key that cannot be hashed raises TypeError.
         reason = str(error)

@@ -130,7 +130,7 @@ def _overridden(cls: type, name: str, owner: type, named: Container[str]) -> Met
             continue
         try:
             parameters, hints = _describe_method(cls, name, base)
-        except (NameError, TypeError, ValueError):  # The base is a library's, whose hints need not exist at run time.
+        except NameError, TypeError, ValueError:  # The base is a library's, whose hints need not exist at run time.
             return None
         if _forwards(parameters, hints):
             if all(each.name in named or each.kind in _VARIABLE for each in parameters):
@@ -162,7 +162,7 @@ def _as_base(expanded: Method, own: list[Parameter], has_decorator: bool) -> Met
 def _is_supported(hint: Any) -> bool:
     try:
         Hint(hint, "argument")
-    except (NameError, TypeError):
+    except NameError, TypeError:
         return False
     return True
 

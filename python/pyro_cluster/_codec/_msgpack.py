@@ -8,7 +8,7 @@ from __future__ import annotations
 import struct
 import sys
 from collections.abc import MutableMapping
-from datetime import date, datetime, timedelta, timezone
+from datetime import UTC, date, datetime, timedelta
 from typing import Any
 
 import msgpack
@@ -23,7 +23,7 @@ _DATE = 0x33
 _DATE_SIZES = (4, 8)  # Pyro5 writes a C long, which has 4 bytes on Windows, and reads only its own system's size.
 _SECONDS = struct.Struct("<d")
 _OFFSET = struct.Struct("<8sq")  # the data of the extension, and microseconds
-_EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
+_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MICROSECOND = timedelta(microseconds=1)
 
 
@@ -34,7 +34,7 @@ def dump(value: object, annotations: MutableMapping[str, bytes]) -> bytes:
     def convert(item: object) -> object:
         converted = _PYRO.default(item)
         if isinstance(item, datetime) and getattr(converted, "code", None) == _DATETIME:
-            offset = item.replace(tzinfo=timezone.utc) - _EPOCH - _since_epoch(converted.data)
+            offset = item.replace(tzinfo=UTC) - _EPOCH - _since_epoch(converted.data)
             offsets.extend(_OFFSET.pack(converted.data, offset // _MICROSECOND))
         return converted
 
@@ -69,7 +69,7 @@ def parse(payload: bytes, offsets: bytes = b"", *, classes: bool, aware: bool = 
             return _utc(elapsed)
         try:
             return _PYRO.ext_hook(code, data)
-        except (ValueError, OverflowError, OSError):  # such as Go's zero time, which has no local time
+        except ValueError, OverflowError, OSError:  # such as Go's zero time, which has no local time
             return _utc(elapsed).replace(tzinfo=None)
 
     hook = _PYRO.object_hook if classes else None
@@ -97,5 +97,5 @@ def _since_epoch(data: bytes) -> timedelta:
 
 def _utc(elapsed: timedelta) -> datetime:
     """Return the UTC time, clamped, since rounding and time zones can push the first and last day out of range."""
-    first, last = datetime.min.replace(tzinfo=timezone.utc), datetime.max.replace(tzinfo=timezone.utc)
+    first, last = datetime.min.replace(tzinfo=UTC), datetime.max.replace(tzinfo=UTC)
     return _EPOCH + min(max(elapsed, first - _EPOCH), last - _EPOCH)

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import functools
 from collections.abc import Iterable, Mapping
-from typing import Any
+from typing import Any, Self
 
 from Pyro5 import protocol
 from Pyro5.socketutil import SocketConnection
@@ -43,7 +43,7 @@ class Received(dict[str, Any]):
     def __reduce__(self) -> tuple[Any, ...]:
         return Received, (dict(self), self.untouched)
 
-    def __ior__(self, other: Any) -> Received:  # type: ignore[override]  # noqa: PYI034 (typing.Self needs 3.11)
+    def __ior__(self, other: Any) -> Self:  # type: ignore[override]
         self.update(other)
         return self
 

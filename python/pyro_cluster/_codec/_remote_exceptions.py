@@ -10,7 +10,6 @@ Of a library's exception, only the class, the message and the traceback leave th
 
 from __future__ import annotations
 
-import builtins
 import contextlib
 import functools
 import inspect
@@ -19,7 +18,7 @@ import re
 import sys
 from collections.abc import Callable
 from pathlib import Path, PurePath
-from typing import Any, TypeVar
+from typing import Any
 
 import serpent
 from Pyro5 import errors, serializers
@@ -32,11 +31,8 @@ from ._foreign import exceptions_in, has_foreign_objects, has_models, hides_para
 from ._hints import Hint
 from ._values import Serializer
 
-E = TypeVar("E", bound=BaseException)
-
 _Select = Callable[[dict[str, Any]], dict[str, Any]]  # chooses among the attributes of an exception
 
-_GROUP: Any = getattr(builtins, "ExceptionGroup", ())  # from Python 3.11
 _MESSAGE = "_pyroMessage"
 _LIBRARY = "_pyroLibrary"
 _TRACEBACK = "_pyroTraceback"
@@ -99,7 +95,7 @@ def _own_parts(error: BaseException, data: dict[str, Any], libraries: Libraries,
     if hides_parameters(error):
         attributes.pop("params", None)
     args: list[object] = []
-    if isinstance(error, _GROUP):
+    if isinstance(error, ExceptionGroup):
         args = [error.message, [_describe(each, libraries, select) for each in error.exceptions]]
     else:
         for value in all_args:
@@ -119,7 +115,7 @@ def _arguments_in_message(error: BaseException) -> tuple[object, ...]:
 
 def _with_described_exceptions(value: object, libraries: Libraries) -> object:
     """Describe the libraries' exceptions in lists, tuples and dicts. A serializer would write all their attributes."""
-    if isinstance(value, BaseException) and not isinstance(value, _GROUP) and _is_of_library(value, libraries):
+    if isinstance(value, BaseException) and not isinstance(value, ExceptionGroup) and _is_of_library(value, libraries):
         return _describe(value, libraries)
     if isinstance(value, dict):
         return {key: _with_described_exceptions(item, libraries) for key, item in value.items()}
@@ -268,7 +264,7 @@ def _rebuild(data: dict[str, Any]) -> Exception:
     own, *bases = [_imported(*each) for each in data.get("classes", ())] or [None]
     module, _, short_name = name.rpartition(".")
     cls = _imported(module, short_name) if own is None else own
-    if any(each and issubclass(each, _GROUP) for each in (cls, *bases)):
+    if any(each and issubclass(each, ExceptionGroup) for each in (cls, *bases)):
         args = (args[0], [_rebuild(each) for each in args[1]])
     error = None
     if cls is not None:
@@ -315,7 +311,7 @@ def _is_usable(error: Exception) -> bool:
     return False
 
 
-def _with_slots(error: E, data: dict[str, Any]) -> E:
+def _with_slots[E: BaseException](error: E, data: dict[str, Any]) -> E:
     for name, value in data.get("slots", {}).items():
         if name in _slots(type(error)) and getattr(error, name, ...) is not value:
             BaseException.__setattr__(error, name, _serpent.restore_bytes(value))

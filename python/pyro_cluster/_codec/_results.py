@@ -16,7 +16,7 @@ from ._shapes._shape import Role
 from ._values import SERPENT
 
 _ITERATORS = (abc.Iterator, abc.Iterable, abc.Generator, abc.AsyncIterator, abc.AsyncIterable, abc.AsyncGenerator)
-_NEVER = (typing.NoReturn, getattr(typing, "Never", typing.NoReturn))
+_NEVER = (typing.NoReturn, typing.Never)
 
 
 class Result:

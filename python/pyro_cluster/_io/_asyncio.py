@@ -18,12 +18,10 @@ from ._dns import HostResolver, Lookup
 from ._keepalive import keep_alive
 from ._lingering import LINGERING
 from ._process import notice_fork, reset_after_fork
-from ._runtime import NO_UNIX_SOCKETS, Address, OnEnd, T, poller, report
+from ._runtime import NO_UNIX_SOCKETS, Address, OnEnd, poller, report
 
 _TIMER_SLACK = 0.005  # seconds by which a timeout may be late, so that many share one scan
 _READ_SIZE = 65536
-# Before Python 3.12, a transport copies twice what it cannot send at once. So it gets a large message in pieces.
-_WRITE_SIZE = 512 << 10
 # A stream that pushes its bytes writes this at the start of its buffer once it has handed them over. If the mark is
 # missing at the next read, an exception such as KeyboardInterrupt has lost bytes, perhaps within asyncio itself. The
 # bytes of later messages would then complete an earlier one.
@@ -95,8 +93,8 @@ class AsyncioRuntime:
             raise
         return stream
 
-    async def _until(self, deadline: float, work: Coroutine[Any, Any, T]) -> T:
-        """Like asyncio.wait_for, which can swallow a cancellation before Python 3.12."""
+    async def _until[T](self, deadline: float, work: Coroutine[Any, Any, T]) -> T:
+        """Run work in a task that `close` cancels, and wait for it until the deadline."""
 
         def finished(task: asyncio.Task[T]) -> None:
             self._tasks.discard(task)
@@ -207,7 +205,6 @@ class _Stream(asyncio.BufferedProtocol):
         self._runtime = runtime
         self._buffer = runtime._read_buffer
         self._received: list[bytes] = []
-        self._unsent: bytes | memoryview = b""  # what the transport has not got yet
         self._writable = True
         self._lingers = False
         self._waiter: asyncio.Future[bool] | None = None
@@ -286,27 +283,16 @@ class _Stream(asyncio.BufferedProtocol):
     def begin(self, data: bytes) -> bool:
         self._runtime.loop()  # refuse another loop before anything is sent
         transport = self._open_transport()
-        if len(data) > _WRITE_SIZE:
-            self._unsent = memoryview(data)
-            self._write_piece(transport)
-        else:
-            transport.write(data)
+        transport.write(data)
         if transport.is_closing() and not self._received:
             raise ConnectionResetError("the connection was closed")  # write() drops the data silently
-        return self._writable and not self._unsent
-
-    def _write_piece(self, transport: asyncio.Transport) -> None:
-        transport.write(self._unsent[:_WRITE_SIZE])
-        self._unsent = b"" if transport.is_closing() else self._unsent[_WRITE_SIZE:] or b""
+        return self._writable
 
     async def send(self, data: bytes, deadline: float) -> None:
         if self.begin(data):
             return
-        while self._unsent or not self._writable:
-            if self._writable:
-                self._write_piece(self._open_transport())
-            else:
-                await self._progress(deadline)
+        while not self._writable:
+            await self._progress(deadline)
         if self.transport is not None and self.transport.is_closing() and not self._received:
             raise ConnectionResetError("the connection was closed")
 

@@ -36,7 +36,7 @@ def _still_delivers(sock: socket.socket) -> bool:
     try:
         sock.getpeername()  # This raises once the connection has ended.
         return _has_unsent_bytes(sock.fileno())
-    except (OSError, ValueError):  # ValueError means that another thread has closed it.
+    except OSError, ValueError:  # ValueError means that another thread has closed it.
         return False
 
 

@@ -29,6 +29,6 @@ else:
         wanted = 2 * soft if hard == resource.RLIM_INFINITY else min(2 * soft, hard)
         try:
             resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return False
         return wanted > soft

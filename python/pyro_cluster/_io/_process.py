@@ -10,9 +10,7 @@ import os
 import threading
 import weakref
 from collections.abc import Callable
-from typing import Any, Generic, Protocol, TypeVar
-
-T = TypeVar("T")
+from typing import Any, Protocol
 
 
 class _Process:
@@ -48,7 +46,7 @@ _current = _Process()
 _holders = weakref.WeakSet[_Holder]()
 
 
-class PerProcess(Generic[T]):
+class PerProcess[T]:
     """An attribute that each process makes anew, by calling ``make`` with its owner when it first reads it.
 
     As with ``functools.cached_property``, later reads find the value in the owner, and call nothing. The owner may

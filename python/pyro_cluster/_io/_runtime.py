@@ -17,11 +17,9 @@ import sys
 import time
 from collections.abc import Callable, Coroutine
 from datetime import timedelta
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 from Pyro5.errors import CommunicationError
-
-T = TypeVar("T")
 
 Address = tuple[str, int] | str
 """IP address and port, or the path of a Unix socket."""
@@ -127,7 +125,7 @@ class RemoteStopIteration(RuntimeError):
         self.stop = stop
 
 
-def run(operation: Coroutine[Any, Any, T]) -> T:
+def run[T](operation: Coroutine[Any, Any, T]) -> T:
     """Run an operation of the blocking runtime in this thread."""
     try:
         operation.send(None)

@@ -8,7 +8,7 @@ import ssl
 import sys
 from collections.abc import Callable, Iterable, Mapping
 from concurrent.futures import Future, ThreadPoolExecutor
-from typing import Any, Literal
+from typing import Any, Literal, Self
 
 from .._client import _aio_cluster, _cluster
 from .._client._shared_cluster import shared_cluster
@@ -105,7 +105,7 @@ class Server:
         """The URI that the server has published. It exists once the server has been entered."""
         return self._server.uri
 
-    async def __aenter__(self) -> Server:  # noqa: PYI034 (typing.Self needs Python 3.11)
+    async def __aenter__(self) -> Self:
         """Listen, and join the group or the replicated object.
 
         Returns:

@@ -5,22 +5,20 @@ from __future__ import annotations
 import functools
 import inspect
 from collections.abc import Callable, Mapping
-from typing import Any, TypeVar, overload
+from typing import Any, overload
 
 from ._class_mark import ClassMark
-
-T = TypeVar("T", bound=Callable[..., Any])
 
 _MARK = "_pyro_cluster_atomic"
 _CLASS_MARKS = {True: ClassMark("atomic"), False: ClassMark("not_atomic")}
 
 
 @overload
-def atomic(target: bool) -> Callable[[T], T]: ...
+def atomic[T: Callable[..., Any]](target: bool) -> Callable[[T], T]: ...
 
 
 @overload
-def atomic(target: T) -> T: ...
+def atomic[T: Callable[..., Any]](target: T) -> T: ...
 
 
 def atomic(target: Any) -> Any:
@@ -59,7 +57,7 @@ def atomic(target: Any) -> Any:
     return _mark(True, target)
 
 
-def _mark(is_atomic: bool, target: T) -> T:
+def _mark[T: Callable[..., Any]](is_atomic: bool, target: T) -> T:
     if isinstance(target, type):
         _CLASS_MARKS[is_atomic].put_on(target)
         return target

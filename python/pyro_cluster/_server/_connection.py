@@ -155,7 +155,7 @@ class Connection(socketutil.SocketConnection):  # type: ignore[misc]
         try:
             if poller(self.sock.fileno())(0):
                 self._read_ahead()
-        except (OSError, ValueError, errors.ConnectionClosedError):
+        except OSError, ValueError, errors.ConnectionClosedError:
             return True
         return False
 

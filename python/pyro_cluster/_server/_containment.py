@@ -6,7 +6,6 @@ variables of the failed method alive until the garbage collector runs.
 
 from __future__ import annotations
 
-import builtins
 import operator
 import sys
 from collections.abc import Callable
@@ -14,8 +13,6 @@ from typing import Any
 
 from .._codec import _codes
 from .._errors import CommunicationError, NamingError, NoRoom, PyroError, Unavailable, is_nested_refusal
-
-_GROUP: Any = getattr(builtins, "ExceptionGroup", ())  # from Python 3.11
 
 
 class Raised:
@@ -64,7 +61,7 @@ def _without_false_outcome(error: Exception) -> Exception:
 
     A NamingError or Unavailable is replaced only if it has a remote traceback. Otherwise the method has raised it itself.
     """
-    if isinstance(error, _GROUP):  # as from a TaskGroup, whose members the caller catches with except*
+    if isinstance(error, ExceptionGroup):  # as from a TaskGroup, whose members the caller catches with except*
         members = [_without_false_outcome(each) for each in error.exceptions]
         is_unchanged = all(map(operator.is_, members, error.exceptions))
         group: Exception = error if is_unchanged else error.derive(members)

@@ -11,9 +11,9 @@ import contextlib
 import enum
 import inspect
 import re
-import sys
 import types
 import typing
+from annotationlib import Format
 from collections.abc import Mapping
 from inspect import Parameter
 from typing import Any
@@ -42,12 +42,7 @@ def describe_methods(cls: type, methods: Mapping[str, Any]) -> dict[str, str]:
 
 
 def _describe(method: Any) -> str:
-    if sys.version_info >= (3, 14):
-        from annotationlib import Format
-
-        signature = inspect.signature(method, annotation_format=Format.FORWARDREF)
-    else:
-        signature = inspect.signature(method)
+    signature = inspect.signature(method, annotation_format=Format.FORWARDREF)
     namespace = getattr(inspect.unwrap(method), "__globals__", {})
     parameters = [
         each.replace(annotation=_shown_hint(each.annotation, namespace), default=_shown_default(each.default))
@@ -89,7 +84,7 @@ class _Hints:
             return self.text_of(args[0])
         if origin is typing.Literal:
             return f"Literal[{', '.join(map(_text_of_literal, args))}]"
-        if origin in (typing.Union, types.UnionType):
+        if origin is typing.Union:
             return " | ".join(map(self.text_of, args))
         if args:
             return f"{self.text_of(origin)}[{', '.join(map(self.text_of, args))}]"

@@ -7,7 +7,7 @@ import functools
 import inspect
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field, replace
-from typing import Any, TypeAlias, TypeVar
+from typing import Any
 
 import Pyro5.errors
 import Pyro5.server
@@ -21,12 +21,10 @@ from ._atomic import atomic_marks
 from ._class_mark import ClassMark
 from ._description import describe_methods
 
-T = TypeVar("T", bound=type)
-
-Operation: TypeAlias = Callable[[Any], Any]
+type Operation = Callable[[Any], Any]
 """A remote call with its arguments. It takes the object to run on, and returns the result."""
 
-Surround: TypeAlias = Callable[[Callable[[], Any]], Any]
+type Surround = Callable[[Callable[[], Any]], Any]
 """Wraps the run of a method in the other steps that may fail the call: interceptors and encoding the result."""
 
 _CONTAINER_METHODS = frozenset({"__contains__", "__delitem__", "__getitem__", "__iter__", "__len__", "__setitem__"})
@@ -34,7 +32,7 @@ _CONTAINER_METHODS = frozenset({"__contains__", "__delitem__", "__getitem__", "_
 _TYPED = ClassMark("typed")
 
 
-def typed(cls: T) -> T:
+def typed[T: type](cls: T) -> T:
     """Declare that the arguments and results of a class arrive as their type hints say.
 
     Without this mark, only plain data arrives unchanged. With it, so do dataclasses, pydantic models, enums, `Decimal`,

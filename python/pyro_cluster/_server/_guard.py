@@ -145,7 +145,7 @@ class Guard:
         assert kept is not None
         try:
             answer = self._ask("authenticate", kept.token, kept.audience, True)
-        except (errors.PyroError, OSError, TypeError):  # A node of 0.10 does not take the last argument.
+        except errors.PyroError, OSError, TypeError:  # A node of 0.10 does not take the last argument.
             return False
         if answer["refusal"]:
             return False

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Iterable
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from .._services._publish import CHECK_PUBLISH, check_delay, encode_event
 
@@ -15,7 +15,7 @@ _MAX_DATA_BYTES = (1 << 20) + (1 << 10) + 1  # as in a durable topic, with the i
 _MAX_OUTBOX_MIB = 40  # Only error texts use this. The real limit is maxOutboxBytes in internal/node/conductor/outbox.go
 _EVENT_OVERHEAD = 128  # about what the nodes store with each event
 
-Event: TypeAlias = tuple[str, str, str, bytes] | tuple[str, str, str, bytes, float]
+type Event = tuple[str, str, str, bytes] | tuple[str, str, str, bytes, float]
 """Topic, id, key, data, and the delay if there is one."""
 
 

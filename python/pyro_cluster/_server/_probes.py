@@ -45,7 +45,7 @@ class Probes(socketserver.ThreadingTCPServer):
     def _accept(self) -> None:
         try:
             self.process_request(*self.get_request())
-        except (OSError, RuntimeError):  # out of files or threads, or closed
+        except OSError, RuntimeError:  # out of files or threads, or closed
             time.sleep(0.01)
 
 

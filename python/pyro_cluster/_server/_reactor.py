@@ -127,7 +127,7 @@ class Reactor:
     def _run_job(self, job: Callable[[], None]) -> None:
         try:
             job()
-        except (Exception, asyncio.CancelledError):
+        except Exception, asyncio.CancelledError:
             self.call_later(_JOB_RETRY, job)
             log.exception("a background job of a server failed, and will run again")
 

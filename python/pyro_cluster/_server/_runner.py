@@ -89,7 +89,7 @@ class _OwnLoop:
         while not self._is_closing:
             try:
                 loop.run_forever()
-            except (SystemExit, KeyboardInterrupt):
+            except SystemExit, KeyboardInterrupt:
                 pass  # A task that a method has started may raise these.
             except Exception:
                 log.exception("the event loop of the async methods failed, and goes on")
@@ -194,7 +194,7 @@ class Runner:
         with self._lock:
             try:
                 loop = self._loop()
-            except (OSError, RuntimeError):  # If the process is out of files or threads, the next call tries again.
+            except OSError, RuntimeError:  # If the process is out of files or threads, the next call tries again.
                 if inspect.iscoroutine(awaitable):
                     awaitable.close()
                 raise

@@ -9,7 +9,7 @@ import ssl
 import threading
 import time
 from collections.abc import Callable, Iterable, Mapping
-from typing import Any, Literal
+from typing import Any, Literal, Self
 
 from .._client import _aio_cluster
 from .._client._cluster import Cluster
@@ -413,7 +413,7 @@ class Server:
         if self._shutdown is not None:
             self._shutdown.request(wait=_SERVING.get(None) is not self)
 
-    def __enter__(self) -> Server:  # noqa: PYI034 (typing.Self needs Python 3.11)
+    def __enter__(self) -> Self:
         self.start()
         return self
 

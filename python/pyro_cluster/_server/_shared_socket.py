@@ -97,7 +97,7 @@ class SharedSocket:
                     sent = 0
                 self._rest = memoryview(data)[sent:] if sent < len(data) else b""
                 self._is_writing = False
-        except (OSError, ValueError):
+        except OSError, ValueError:
             self.close()
             return True
         return sent > 0 or not data  # With gevent, a full SSLSocket returns 0 in place of raising.

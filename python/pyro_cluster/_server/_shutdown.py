@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import logging
 import os
-import sys
 import threading
 import time
 from collections.abc import Callable
@@ -57,9 +56,6 @@ class Shutdown:
             raise error
 
     def _begin(self) -> None:
-        if sys.is_finalizing():  # before Python 3.12, the start of a thread would hang
-            self._run()
-            return
         try:
             threading.Thread(target=self._run, name=f"pyro-cluster shutdown of {self._name}", daemon=True).start()
         except RuntimeError:  # no thread can start while the interpreter exits

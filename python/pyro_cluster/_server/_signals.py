@@ -8,7 +8,7 @@ import signal
 import threading
 import time
 from collections.abc import Callable
-from typing import Any
+from typing import Any, Self
 
 from .._io._forks import guard_forks, unguard_forks
 from .._io._process import reset_after_fork
@@ -45,7 +45,7 @@ class Sigterm:
         self._is_stopping = False
         self._ignored_until = -math.inf
 
-    def __enter__(self) -> Sigterm:  # noqa: PYI034 (typing.Self needs Python 3.11)
+    def __enter__(self) -> Self:
         if threading.current_thread() is threading.main_thread():
             guard_forks(self, keep_handler=True)
             self._previous = signal.signal(signal.SIGTERM, self._handle) or signal.SIG_DFL

@@ -66,7 +66,7 @@ class Watcher:
         """
         try:
             is_watched = self._add(fd, readable)
-        except (OSError, ValueError, RuntimeError):  # the process is out of files or threads
+        except OSError, ValueError, RuntimeError:  # the process is out of files or threads
             is_watched = False
         try:
             yield is_watched
@@ -82,7 +82,7 @@ class Watcher:
                 return False
             try:
                 sockets.add(fd, readable)
-            except (OSError, ValueError):
+            except OSError, ValueError:
                 if needs_thread:
                     self._retire()
                 raise

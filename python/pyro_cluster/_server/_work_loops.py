@@ -127,10 +127,7 @@ class Worker(ABC):
         self._running.add(job)
 
     def _log_failure(self, job: BaseEvent[Any], error: BaseException) -> None:
-        """Log what the block of a job has raised, which fails this job alone.
-
-        This is no ``contextmanager``: in Python 3.13, one that swallows an exception keeps the job's locals in a cycle.
-        """
+        """Log what the block of a job has raised, which fails this job alone."""
         if os.getpid() != self._pid:
             raise error
         state = job._job

@@ -14,7 +14,7 @@ import os
 import socket
 import time
 from collections.abc import Callable
-from typing import Protocol, TypeVar, cast
+from typing import Protocol, cast
 
 from Pyro5.errors import CommunicationError
 
@@ -36,8 +36,6 @@ class HasJob(Protocol):
     def _job(self) -> Job | None: ...
 
 
-V = TypeVar("V", bound=HasJob)
-
 _CLAIM_INTERVAL = 0.25  # a new leader keeps a worker's events for 3 s
 _CLAIM_TIMEOUT = 10.0  # long, because a leader that is only slow redelivers the events when the connection ends
 _EXTEND_INTERVAL = 0.5  # seconds between the extensions of a job in a with block
@@ -52,7 +50,7 @@ def job_of(event: HasJob) -> Job:
     return cast(Job, event._job)
 
 
-class JobHolder(TopicWaiter[V]):
+class JobHolder[V: HasJob](TopicWaiter[V]):
     """Fetches jobs from the leader, claims and extends them there, and follows it through elections."""
 
     def __init__(

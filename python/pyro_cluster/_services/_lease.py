@@ -10,7 +10,7 @@ import sys
 import threading
 import time
 from collections.abc import Callable
-from typing import Generic, TypeVar
+from typing import Self
 
 from Pyro5.errors import CommunicationError
 
@@ -19,8 +19,6 @@ from .._errors import Closed
 from .._io._process import PerProcess, notice_fork, reset_after_fork
 from .._io._runtime import Event, check_seconds, log, run, time_left
 from .._io._single_task import SingleTask
-
-E = TypeVar("E", threading.Event, asyncio.Event)
 
 DEFAULT_TTL = 15.0
 
@@ -207,7 +205,7 @@ class Renewer:
                 grant.is_being_renewed = False
 
 
-class BaseLease(Generic[E]):
+class BaseLease[E: (threading.Event, asyncio.Event)]:
     """What the blocking and the asyncio lease share."""
 
     lost: E
@@ -310,7 +308,7 @@ class Lease(BaseLease[threading.Event]):
         """
         run(self._close())
 
-    def __enter__(self) -> Lease:  # noqa: PYI034 (typing.Self needs Python 3.11)
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(self, *exc_info: object) -> None:
@@ -345,7 +343,7 @@ class AsyncLease(BaseLease[asyncio.Event]):
         """
         await self._close()
 
-    async def __aenter__(self) -> AsyncLease:  # noqa: PYI034
+    async def __aenter__(self) -> Self:
         return self
 
     async def __aexit__(self, *exc_info: object) -> None:

@@ -7,7 +7,7 @@ import threading
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Generic
+from typing import Self
 
 from Pyro5.errors import CommunicationError, NamingError
 
@@ -17,7 +17,7 @@ from .._errors import Closed, LockLost, NotExecuted, shown_as
 from .._io._process import notice_fork, reset_after_fork
 from .._io._runtime import deadline_after, log, run
 from .._io._semaphore import Semaphore
-from ._lease import BaseLease, E, Renewer
+from ._lease import BaseLease, Renewer
 
 _ONE_LOCK = "one-lock-"  # tells the nodes that a lease keeps one lock only, which can then survive a restore
 _POLL_WAIT = 2.0
@@ -53,7 +53,7 @@ async def holder(client: Client, name: str) -> Holder | None:
     return Holder(found["value"], found["fence"], found["since"], found["waiting"]) if found else None
 
 
-class BaseLock(Generic[E]):
+class BaseLock[E: (threading.Event, asyncio.Event)]:
     """What the blocking and the asyncio lock share. Each acquisition has a lease of its own."""
 
     def __init__(
@@ -282,7 +282,7 @@ class Lock(BaseLock[threading.Event]):
         """
         run(self._release())
 
-    def __enter__(self) -> Lock:  # noqa: PYI034 (typing.Self needs Python 3.11)
+    def __enter__(self) -> Self:
         """Wait for the lock, up to the timeout that it was made with.
 
         Returns:
@@ -355,7 +355,7 @@ class AsyncLock(BaseLock[asyncio.Event]):
         """
         await self._release()
 
-    async def __aenter__(self) -> AsyncLock:  # noqa: PYI034
+    async def __aenter__(self) -> Self:
         """Wait for the lock, up to the timeout that it was made with.
 
         Returns:

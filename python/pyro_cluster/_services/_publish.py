@@ -9,7 +9,7 @@ import os
 import time
 from collections.abc import Awaitable, Callable
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 import Pyro5
 from Pyro5 import serializers
@@ -25,8 +25,6 @@ from .._codec._shapes._shape import Role
 from .._errors import NoRoom, NotExecuted, OutcomeUnknown
 from .._io._process import PerProcess, notice_fork
 from .._io._runtime import check_seconds, time_left
-
-T = TypeVar("T")
 
 _MAX_LIVE_BYTES = 128 << 10  # larger messages are for durable topics only
 _BULK_BYTES = (16 << 10) - 40  # larger events may wait at a node for seconds
@@ -64,7 +62,7 @@ def encode_event(topic: str, data: object, id: str, key: str, hint: object) -> t
     return bytes([serializer.serializer_id]), _values.dump_event(serializer, data)
 
 
-async def _in_slot(slots: Slots, topic: str, deadline: float, send: Callable[[], Awaitable[T]]) -> T:
+async def _in_slot[T](slots: Slots, topic: str, deadline: float, send: Callable[[], Awaitable[T]]) -> T:
     with slots.ticket() as ticket:
         if not await slots.admit(ticket, "publish", deadline):
             raise NotExecuted(f"the event for {topic!r} was not published: earlier ones are still waiting for a node")

@@ -8,7 +8,7 @@ import math
 import time
 from abc import ABC, abstractmethod
 from collections.abc import Generator
-from typing import Any, Generic, TypeVar
+from typing import Any, Self
 
 from Pyro5.errors import CommunicationError
 
@@ -17,8 +17,6 @@ from .._errors import Closed
 from .._io._process import PerProcess, notice_fork
 from .._io._runtime import deadline_after, log, run, time_left
 from .._io._semaphore import Semaphore
-
-T = TypeVar("T")
 
 _POLL_WAIT = 1.0  # Seconds of one long poll. It is short, because a hung node is noticed only afterwards.
 _RETRY_PAUSE = 0.2
@@ -30,7 +28,7 @@ def _reply_deadline(deadline: float) -> float:
     return max(deadline + _GRACE, time.monotonic() + _MIN_WAIT)
 
 
-class Source(ABC, Generic[T]):
+class Source[T](ABC):
     """Fetches items from the nodes into a buffer. One caller polls at a time."""
 
     items: PerProcess[collections.deque[T]] = PerProcess(lambda _: collections.deque())
@@ -101,7 +99,7 @@ class Source(ABC, Generic[T]):
             await self.client.runtime.sleep(min(left, _RETRY_PAUSE))
 
 
-class Stream(Generic[T]):
+class Stream[T]:
     """An iterator over events or changes that waits for the next one, also through outages.
 
     You get one from `Cluster.subscribe` or `Cluster.watch`, and do not construct it yourself. A `for` loop over it ends
@@ -198,14 +196,14 @@ class Stream(Generic[T]):
             run(self._source.end_iteration())
             raise StopIteration from None
 
-    def __enter__(self) -> Stream[T]:
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(self, *exc_info: object) -> None:
         run(self._source.release())
 
 
-class AsyncStream(Generic[T]):
+class AsyncStream[T]:
     """An async iterator over events or changes that waits for the next one, also through outages.
 
     You get one from `subscribe` or `watch` of `pyro_cluster.aio.Cluster`, and do not construct it yourself. It begins
@@ -241,7 +239,7 @@ class AsyncStream(Generic[T]):
         if not task.cancelled():  # The cancellation of the poll is not that of its reader, who polls again.
             task.result()
 
-    async def _open(self) -> AsyncStream[T]:
+    async def _open(self) -> Self:
         while not self._source.opened:
             await self._fill(math.inf)
         return self
@@ -298,7 +296,7 @@ class AsyncStream(Generic[T]):
             await self._source.end_iteration()
             raise StopAsyncIteration from None
 
-    async def __aenter__(self) -> AsyncStream[T]:
+    async def __aenter__(self) -> Self:
         return await self._open()
 
     async def __aexit__(self, *exc_info: object) -> None:

@@ -7,7 +7,7 @@ import functools
 import sys
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar, cast
+from typing import Any, Literal, Self, cast
 
 from Pyro5 import serializers
 from Pyro5.errors import PyroError
@@ -25,21 +25,13 @@ from ._subscriber import REPLY_TIMEOUT, Subscriber
 from ._unawaited import end_watch, watch
 from ._worker import Durable
 
-if TYPE_CHECKING:
-    import typing_extensions
-    from typing_extensions import Self
-
-    T = typing_extensions.TypeVar("T", default=Any)
-else:
-    T = TypeVar("T")
-
 Start = Literal["first", "new"] | int
 
 _MAX_PUBLISHERS = 16384
 
 
 @dataclass(frozen=True, eq=False)
-class BaseEvent(Generic[T]):
+class BaseEvent[T = Any]:
     """What the blocking and the asyncio event share."""
 
     topic: str
@@ -108,7 +100,7 @@ class BaseEvent(Generic[T]):
         await worker.finish(job, error, failed=failed)
 
 
-class Event(BaseEvent[T]):
+class Event[T = Any](BaseEvent[T]):
     """An event of a subscription. In a consumer group, it is a job that a worker must acknowledge.
 
     You get events from the stream of `Cluster.subscribe`, and do not construct them yourself. The message is in `data`.
@@ -226,7 +218,7 @@ class Event(BaseEvent[T]):
         run(self._finish(error, failed=kind is not None))
 
 
-class AsyncEvent(BaseEvent[T]):
+class AsyncEvent[T = Any](BaseEvent[T]):
     """An event of an asyncio subscription. In a consumer group, it is a job that a worker must acknowledge.
 
     You get events from the stream of `pyro_cluster.aio.Cluster.subscribe`, and do not construct them yourself. The
@@ -356,10 +348,7 @@ class AsyncEvent(BaseEvent[T]):
             raise
 
 
-V = TypeVar("V", bound=BaseEvent)
-
-
-def subscription(
+def subscription[V: BaseEvent](
     client: Client,
     kind: Callable[..., V],
     topics: str | Sequence[str],
@@ -377,11 +366,11 @@ def subscription(
     return Live(client, _typed(kind, hint), [topics] if isinstance(topics, str) else list(topics))
 
 
-def _typed(kind: Callable[..., V], hint: object) -> Callable[..., V]:
+def _typed[V: BaseEvent](kind: Callable[..., V], hint: object) -> Callable[..., V]:
     return kind if hint is None else functools.partial(kind, _hint=Hint.of(hint, "data"))
 
 
-def consumer(
+def consumer[V: BaseEvent](
     client: Client,
     kind: Callable[..., V],
     topic: object,
@@ -413,7 +402,7 @@ def consumer(
     return Durable(client, _typed(kind, hint), topic, group, options, 1.0 if backoff is None else float(backoff))
 
 
-class Live(Subscriber[V]):
+class Live[V: BaseEvent](Subscriber[V]):
     """Gets what is published from now on, at most once."""
 
     def __init__(self, client: Client, kind: Callable[..., V], topics: list[str]) -> None:

@@ -6,7 +6,7 @@ import contextlib
 import time
 from abc import abstractmethod
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any
 
 from Pyro5.errors import CommunicationError
 
@@ -20,13 +20,11 @@ from .._io._endpoint import Endpoint
 from .._io._process import reset_after_fork
 from ._stream import Source
 
-V = TypeVar("V")
-
 REPLY_TIMEOUT = 2.0
 _PAUSE = 0.1  # seconds before the next node is tried
 
 
-class Subscriber(Source[V]):
+class Subscriber[V](Source[V]):
     """A subscriber that one node knows, and that moves to another when it loses its connection."""
 
     _connection: Link | None = None

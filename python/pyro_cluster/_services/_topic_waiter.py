@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
-from typing import TypeVar
 
 from Pyro5.errors import CommunicationError
 
@@ -14,12 +13,10 @@ from .._io._periodic import Periodic
 from .._io._runtime import log
 from ._subscriber import REPLY_TIMEOUT, Subscriber
 
-V = TypeVar("V")
-
 LOOK_INTERVAL = 0.5  # seconds between two questions whether the topic exists
 
 
-class TopicWaiter(Subscriber[V]):
+class TopicWaiter[V](Subscriber[V]):
     """A subscriber of a durable topic. If the topic is missing at its start, it opens without a connection.
 
     Its polls then look for the topic, and so does a background task while the program does not poll.

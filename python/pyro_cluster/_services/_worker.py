@@ -11,7 +11,6 @@ import contextlib
 import threading
 import time
 from collections.abc import Callable, Iterable, Iterator
-from typing import TypeVar
 
 from Pyro5.errors import CommunicationError
 
@@ -27,8 +26,6 @@ from ._job_holder import HasJob, JobHolder, job_of
 from ._outcome import Outcome
 from ._subscriber import REPLY_TIMEOUT
 
-V = TypeVar("V", bound=HasJob)
-
 
 def _current_taker() -> int:
     """Identify the calling task, or else the thread."""
@@ -39,7 +36,7 @@ def _current_taker() -> int:
     return threading.get_ident() if task is None else id(task)
 
 
-class Durable(JobHolder[V]):
+class Durable[V: HasJob](JobHolder[V]):
     """A worker of a consumer group. It fetches one event at a time, so a slow worker holds up no other."""
 
     def __init__(

@@ -11,11 +11,9 @@ import tempfile
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Generic, NoReturn, TypeVar
+from typing import NoReturn
 
 from .._io._runtime import log
-
-T = TypeVar("T")
 
 SYSTEM_CA = "system"
 """The value of ``tls-ca`` that stands for the CAs of the operating system."""
@@ -163,13 +161,13 @@ class TLSFiles:
                 if block.startswith("-----BEGIN CERTIFICATE-----"):
                     try:
                         context.load_verify_locations(cadata=block)
-                    except (ssl.SSLError, TypeError):
+                    except ssl.SSLError, TypeError:
                         log.warning("skipping a damaged CA certificate in %s", path)
         if not context.cert_store_stats()["x509"]:
             raise ValueError(f"{self.ca} does not hold CA certificates in PEM format")
 
 
-class Reloading(Generic[T]):
+class Reloading[T]:
     """A callable that returns a value made from files, and makes it again when they have changed.
 
     The first load raises its error. Later ones log it and keep the previous value, because a
@@ -204,7 +202,7 @@ class Reloading(Generic[T]):
     def _load_one_version(self, version: object) -> tuple[object, T]:
         try:
             return version, self._load()
-        except (OSError, ValueError):
+        except OSError, ValueError:
             # Even an atomic rotation, as that of a mounted secret, can come between the certificate and its key.
             latest = self._version()
             if latest == version:

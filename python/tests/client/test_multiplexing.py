@@ -273,7 +273,7 @@ async def test_a_queued_call_that_is_given_up_never_runs(site):
     service, proxy = site.serve(max_concurrency=1), site.proxy()
     (running,) = start([proxy.hold()])
     await until(lambda: service.held)
-    with pytest.raises(asyncio.TimeoutError):
+    with pytest.raises(TimeoutError):
         await asyncio.wait_for(proxy.note("given up"), 0.1)
     with pytest.raises(Exception, match="no attribute|Unknown"):
         await proxy.note(Unknown())  # Its reply shows that the server has read the cancellation.

@@ -52,7 +52,6 @@ def is_interrupted(step, at):
         return trace
 
     earlier = sys.gettrace()
-    sys._getframe().f_trace_opcodes = True  # Python 3.12 reports instructions only if a frame has asked beforehand.
     sys.settrace(trace)
     try:
         step()

@@ -91,7 +91,7 @@ def test_impatient_callers_leave_a_frozen_server(shared_cluster):
             deadline = time.monotonic() + BOUND / 2
             while not proxy._group.members[0].ejected:
                 assert time.monotonic() < deadline
-                with pytest.raises(asyncio.TimeoutError):
+                with pytest.raises(TimeoutError):
                     await asyncio.wait_for(proxy.echo(1), 0.1)
 
     with daemon_of(thing := Thing()) as uri:

@@ -105,7 +105,7 @@ def test_cycles_and_deep_values():
 def test_registered_classes_keep_their_encoding():
     Pyro5.api.register_class_to_dict(dt.date, lambda day: {"year": day.year})
     try:
-        assert_like_serpent([dt.datetime.now(dt.timezone.utc)])
+        assert_like_serpent([dt.datetime.now(dt.UTC)])
     finally:
         Pyro5.api.unregister_class_to_dict(dt.date)
 

@@ -1,12 +1,10 @@
 """A method's exception arrives as itself, with the server's frames."""
 
-import builtins
 import collections
 import dataclasses
 import io
 import pathlib
 import pickle
-import sys
 import traceback
 import types
 import urllib.error
@@ -95,7 +93,7 @@ class Failing:
     def holding(self, grouped=False):
         error = ValueError("no")
         error.code, error.handle = 7, object()
-        raise builtins.ExceptionGroup("one", [error]) if grouped else error
+        raise ExceptionGroup("one", [error]) if grouped else error
 
     def overdraw(self):
         raise Overdrawn(Decimal("1.5"))
@@ -132,7 +130,7 @@ class Failing:
         raise error
 
     def group(self):
-        raise builtins.ExceptionGroup("two", [ValueError(1), builtins.ExceptionGroup("one", [self.Refused(2)])])
+        raise ExceptionGroup("two", [ValueError(1), ExceptionGroup("one", [self.Refused(2)])])
 
 
 @pytest.fixture(scope="module", params=[False, True], ids=["group", "replicated"])
@@ -150,17 +148,15 @@ def test_classes(cluster, server, serializer):
     assert isinstance(unknown, Failing.Refused) and str(unknown) == "test_exceptions.Hidden: no"
     pytest.raises(ValueError, proxy.validate).match("valid integer")
     assert pytest.raises(UnicodeDecodeError, proxy.decode).value.object == b"\xff"
-    if sys.version_info >= (3, 11):
-        first, second = pytest.raises(builtins.ExceptionGroup, proxy.group).value.exceptions
-        assert repr((first, *second.exceptions)) == "(ValueError(1), Refused(2))"
+    first, second = pytest.raises(ExceptionGroup, proxy.group).value.exceptions
+    assert repr((first, *second.exceptions)) == "(ValueError(1), Refused(2))"
 
 
 @pytest.mark.parametrize("serializer", ["serpent", "msgpack", "marshal", "json"])
 def test_an_attribute_that_cannot_be_sent_is_left_out(cluster, server, serializer):
     proxy = cluster.proxy(server.name, serializer=serializer)
     errors = [pytest.raises(ValueError, proxy.holding).value]
-    if sys.version_info >= (3, 11):
-        errors += pytest.raises(builtins.ExceptionGroup, proxy.holding, True).value.exceptions
+    errors += pytest.raises(ExceptionGroup, proxy.holding, True).value.exceptions
     for error in errors:
         assert (error.args, error.code, hasattr(error, "handle")) == (("no",), 7, False)
 

@@ -9,6 +9,7 @@ import typing
 import uuid
 from decimal import Decimal
 
+import fastapi
 import prometheus_client
 import pydantic
 import pyro_cluster as pc
@@ -133,8 +134,6 @@ def test_a_later_decorator_can_supply_an_argument(proxy):
 
 
 def test_a_framework_still_finds_the_marker():
-    fastapi = pytest.importorskip("fastapi", reason="the environments of make test-pythons lack FastAPI")
-
     @pc.typed
     class Search:
         def find(self, limit: int = fastapi.Query(7, gt=0)) -> int:

@@ -74,7 +74,7 @@ def serve(shared_cluster):
 def outcome(function, *args, **kwargs):
     try:
         return function(*args, **kwargs)
-    except (TypeError, pc.PyroError, pydantic.ValidationError):
+    except TypeError, pc.PyroError, pydantic.ValidationError:
         return REFUSED
 
 

@@ -4,7 +4,7 @@ import collections
 import dataclasses
 import datetime as dt
 import uuid
-from typing import Annotated, Any, Generic, NamedTuple, TypeVar
+from typing import Annotated, Any, Generic, NamedTuple, TypeAliasType, TypeVar
 
 import attrs
 import msgspec
@@ -14,7 +14,7 @@ import pytest
 import typed_service
 from pydantic import BaseModel, Field, HttpUrl, create_model
 from pydantic_core import core_schema
-from typing_extensions import TypeAliasType, TypedDict
+from typing_extensions import TypedDict
 
 T = TypeVar("T")
 NUMBER, STARS, URL = "4242424242421234", "****1234", "https://a.example/"
@@ -213,7 +213,7 @@ def test_a_dataclass_of_pydantic_keeps_its_fields_with_init_false(service):
 
 def test_an_aware_datetime_in_the_place_of_a_text(service):
     note = KINDS["dataclass"](str)
-    assert service.result(note, note(dt.datetime(2026, 1, 1, tzinfo=dt.timezone.utc))).card == "2026-01-01T00:00:00Z"
+    assert service.result(note, note(dt.datetime(2026, 1, 1, tzinfo=dt.UTC))).card == "2026-01-01T00:00:00Z"
 
 
 def test_the_dump_of_a_model_is_not_encoded_again(service):

@@ -265,7 +265,6 @@ def test_interceptors_see_plain_data(shared_cluster):
     assert seen == [({"a": [TEA]},)] * 3
 
 
-@pytest.mark.skipif(sys.version_info < (3, 12), reason="the syntax needs Python 3.12: make test-pythons runs it")
 def test_type_parameters_with_postponed_annotations(monkeypatch):
     module = types.ModuleType("with_type_parameters")
     monkeypatch.setitem(sys.modules, module.__name__, module)

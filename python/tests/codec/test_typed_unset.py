@@ -182,7 +182,7 @@ class Level(BaseModel):
     ("hint", "default"),
     [
         (dt.timedelta, Field(dt.timedelta(0), gt=dt.timedelta(0))),
-        (dt.datetime, dt.datetime(2026, 1, 31, tzinfo=dt.timezone.utc)),
+        (dt.datetime, dt.datetime(2026, 1, 31, tzinfo=dt.UTC)),
         (tuple[int, ...], Field((), min_length=1)),
         (set[str], {"a", "b", "c"}),
         (float, Field(math.nan, gt=0)),

@@ -22,8 +22,6 @@ def _case(text, hint, value):
 
 
 class Address(typing.TypedDict):
-    """Before Python 3.12, pydantic refuses the TypedDict of ``typing``."""
-
     city: str
 
 

@@ -64,7 +64,7 @@ def _leaf(hint, values):
     return Kind(getattr(hint, "__name__", "") if isinstance(hint, type) else str(hint), hint, values)
 
 
-_zones = st.sampled_from([None, dt.timezone.utc, dt.timezone(dt.timedelta(hours=-5, minutes=-30))])
+_zones = st.sampled_from([None, dt.UTC, dt.timezone(dt.timedelta(hours=-5, minutes=-30))])
 _decimals = st.sampled_from(["0", "1.10", "-3", "1.123456789012345678", "1E+3"]).map(Decimal)
 _texts = st.sampled_from(["", "tea", "1", "größe 😀", "2026-01-31", "eA==", "null"])
 _maybe_positive = st.sampled_from([1, 2, 3, 7, 2**40, VIOLATION])

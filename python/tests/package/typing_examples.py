@@ -4,11 +4,10 @@
 
 from collections.abc import Iterator
 from decimal import Decimal
-from typing import Protocol
+from typing import Protocol, assert_type
 
 import pyro_cluster as pc
 from pyro_cluster.testing import LocalReplica
-from typing_extensions import assert_type
 
 
 @pc.typed

@@ -185,7 +185,7 @@ CASES = {
     "int_as_decimal": (Decimal, 3),
     "uuid": (uuid.UUID, ID),
     "aware_datetime": (dt.datetime, DUE),
-    "utc_datetime": (dt.datetime, DUE.astimezone(dt.timezone.utc)),
+    "utc_datetime": (dt.datetime, DUE.astimezone(dt.UTC)),
     "naive_datetime": (dt.datetime, DUE.replace(tzinfo=None)),
     "date": (dt.date, DUE.date()),
     "time": (dt.time, DUE.timetz()),

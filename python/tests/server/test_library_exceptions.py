@@ -1,6 +1,5 @@
 """Pyro callers get only the class, message and traceback of a library's exception, and HTTP callers only its class."""
 
-import builtins
 import contextlib
 import dataclasses
 import http.client
@@ -10,7 +9,6 @@ import smtplib
 import socket
 import sqlite3
 import subprocess
-import sys
 import traceback
 import uuid
 
@@ -78,7 +76,7 @@ class Site:
         raise error
 
     def group(self):
-        raise builtins.ExceptionGroup("two", [Declined("no tea"), builtins.ExceptionGroup("one", [failed_command()])])
+        raise ExceptionGroup("two", [Declined("no tea"), ExceptionGroup("one", [failed_command()])])
 
     def refuse(self):
         error = Pyro5.errors.NamingError("taken")
@@ -90,7 +88,7 @@ class Site:
             cluster.proxy(name).run()
 
 
-HOLDERS = {"wrap": Declined} | ({"group": builtins.ExceptionGroup} if sys.version_info >= (3, 11) else {})
+HOLDERS = {"wrap": Declined, "group": ExceptionGroup}
 
 
 @contextlib.contextmanager

@@ -40,7 +40,7 @@ class RawClient:
         """Return the next message, or None at the end."""
         try:
             header = self._reader.read(HEADER_SIZE)
-        except (ssl.SSLError, ConnectionError):
+        except ssl.SSLError, ConnectionError:
             return None
         if not header:
             return None

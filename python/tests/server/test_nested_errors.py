@@ -1,7 +1,6 @@
 """No error of a nested call tells the caller of a method that has run that nothing has."""
 
 import asyncio
-import builtins
 import contextlib
 import uuid
 
@@ -49,8 +48,8 @@ def payments(request, shared_cluster):
             try:
                 TROUBLES[trouble](cluster)
             except pc.PyroError as error:
-                inner = builtins.ExceptionGroup("inner", [error])
-                raise builtins.ExceptionGroup("as of a TaskGroup", [KeyError("own"), inner]) from None
+                inner = ExceptionGroup("inner", [error])
+                raise ExceptionGroup("as of a TaskGroup", [KeyError("own"), inner]) from None
 
         def items(self, trouble):
             yield TROUBLES[trouble](cluster)
@@ -76,9 +75,7 @@ def leaves(error):
 @pytest.mark.parametrize("trouble", TROUBLES)
 def test_an_error_of_the_package_does_not_say_that_the_method_did_not_run(payments, trouble):
     proxy, is_replicated = payments
-    calls = [proxy.plain, proxy.intercepted, proxy.awaited]
-    if hasattr(builtins, "ExceptionGroup"):  # from Python 3.11
-        calls.append(proxy.grouped)
+    calls = [proxy.plain, proxy.intercepted, proxy.awaited, proxy.grouped]
     if not is_replicated:  # which has no iterators
         calls += [lambda name: list(proxy.items(name)), lambda name: list(proxy.awaited_items(name))]
     for call in calls:

@@ -121,7 +121,7 @@ def test_cancellation_loses_nothing(shared_cluster):
                 await asyncio.wait([waiter])
                 assert (await cluster.holder("cancel")).waiting == 0
             async with cluster.subscribe("ticks") as ticks:
-                with pytest.raises(asyncio.TimeoutError):
+                with pytest.raises(TimeoutError):
                     await asyncio.wait_for(anext(ticks), 0.01)
                 await cluster.broadcast("ticks", 1)
                 event = await ticks.get(LONG)

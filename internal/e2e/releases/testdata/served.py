@@ -34,7 +34,7 @@ class Journal:
 
     def add(self, word: str) -> None:
         n = len(word)
-        at = datetime.datetime(2026, 1, n, tzinfo=datetime.timezone.utc)
+        at = datetime.datetime(2026, 1, n, tzinfo=datetime.UTC)
         ids = frozenset([uuid.UUID(int=n)])
         entry = Entry(word.encode(), Parity(n % 2), decimal.Decimal(n) / 100, at, ids, self._entries)
         self._entries.append(entry)

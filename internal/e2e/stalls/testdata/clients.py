@@ -87,7 +87,7 @@ class Control:
             reply = self._clients[client].call(method, (call_id, data, peer.mark_of(data)), timeout, is_cancelled)
         except pc.NotExecuted as error:
             return ["not executed", repr(error)]
-        except (Pyro5.errors.CommunicationError, asyncio.TimeoutError) as error:
+        except (TimeoutError, Pyro5.errors.CommunicationError) as error:
             return ["unknown", repr(error)]
         except Exception as error:  # noqa: BLE001 - every failure is an outcome
             return ["executed", repr(error)]

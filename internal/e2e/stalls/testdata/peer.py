@@ -3,19 +3,18 @@
 import asyncio
 import threading
 from collections.abc import Coroutine
-from typing import Any, TypeVar
+from typing import Any
 
 import Pyro5.api
 import stock_tls
 
-T = TypeVar("T")
 TINY = 8
 
 loop = asyncio.new_event_loop()
 threading.Thread(target=loop.run_forever, daemon=True).start()
 
 
-def on_loop(coroutine: Coroutine[Any, Any, T]) -> T:
+def on_loop[T](coroutine: Coroutine[Any, Any, T]) -> T:
     return asyncio.run_coroutine_threadsafe(coroutine, loop).result()
 
 

@@ -131,12 +131,12 @@ def _is_same(sent: Any, arrived: Any) -> bool:
     try:
         if sent == arrived:
             return True
-    except (TypeError, ValueError):  # arrays and data frames have no plain equality
+    except TypeError, ValueError:  # arrays and data frames have no plain equality
         if hasattr(type(sent), "equals"):
             return bool(sent.equals(arrived))
     try:
         return repr(_comparable(sent, _as_text)) == repr(_comparable(arrived, _as_text))
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         has_equality = any("__eq__" in vars(cls) for cls in type(sent).__mro__[:-1]) and (sent == arrived) is False
         return type(sent) is type(arrived) and not has_equality
 

@@ -28,7 +28,7 @@ def are_equal(first: object, second: object) -> bool:
     try:
         are_both_nan = first != first and second != second  # noqa: PLR0124
         return bool(first == second or are_both_nan)
-    except (TypeError, ValueError, ArithmeticError):  # Arrays have no plain equality, and a signalling NaN raises.
+    except TypeError, ValueError, ArithmeticError:  # Arrays have no plain equality, and a signalling NaN raises.
         return False
 
 

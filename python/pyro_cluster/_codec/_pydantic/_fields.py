@@ -25,12 +25,8 @@ _ENCODINGS = frozenset({"EncodedBytes", "EncodedStr"})
 
 
 def check_version(pydantic: Any) -> None:
-    if _version(pydantic) < (2, 11):
-        raise TypeError(f"it needs pydantic 2.11 or newer, and this is {pydantic.VERSION}")
-
-
-def _version(pydantic: Any) -> tuple[int, ...]:
-    return tuple(map(int, pydantic.VERSION.split(".")[:2]))
+    if tuple(map(int, pydantic.VERSION.split(".")[:2])) < (2, 14):
+        raise TypeError(f"it needs pydantic 2.14 or newer, and this is {pydantic.VERSION}")
 
 
 def check_model(cls: Any) -> None:
@@ -128,16 +124,13 @@ def _aliases(alias: Any) -> list[str]:
 def check_aliases(outer: Model) -> None:
     """Raise TypeError if pydantic would lose the aliased fields within a model.
 
-    pydantic forgets ``by_name`` below an ``__init__``, and before 2.14 below a wrap validator.
+    pydantic forgets ``by_name`` below an ``__init__``.
     """
-    decorators = outer.cls.__pydantic_decorators__
-    validators = [*decorators.model_validators.values(), *decorators.field_validators.values()]
-    wraps = any(each.info.mode == "wrap" for each in validators) and _version(sys.modules["pydantic"]) < (2, 14)
-    if not wraps and not getattr(outer.cls, "__pydantic_custom_init__", False):
+    if not getattr(outer.cls, "__pydantic_custom_init__", False):
         return
     for model in outer.reachable:
         if isinstance(model, Model) and not model.validates_by_name and any(field.aliases for field in model.fields):
             raise TypeError(
-                f"the aliased fields of {model.cls.__name__} would be lost in the __init__ or a wrap validator "
+                f"the aliased fields of {model.cls.__name__} would be lost in the __init__ "
                 f"of {outer.cls.__name__}: set validate_by_name=True in its configuration"
             )

@@ -193,8 +193,7 @@ class Model(Record):
         has_crossed_aliases = any(alias in self.usual_keys for field in self.fields for alias in field.aliases)
         by_alias = not (has_crossed_aliases and is_dict(value))  # the dict may be a dump
         options: dict[str, object] = {"strict": False, "from_attributes": True, "by_name": True, "by_alias": by_alias}
-        can_ignore_keys = not sys.modules["pydantic"].VERSION.startswith("2.11.")
-        if self.forbids_extra_fields and can_ignore_keys:
+        if self.forbids_extra_fields:
             options["extra"] = "ignore"  # the unhinted keys of a dict are to be dropped, not refused
         dumped: dict[str, Any] = {}
         given = fields_as_dict(value)

@@ -106,5 +106,5 @@ def _hints(owner: Any) -> dict[str, Any]:
     owner = getattr(owner, "fget", None) or getattr(owner, "func", owner)
     try:
         return typing.get_type_hints(owner, include_extras=True)
-    except (NameError, TypeError):
+    except NameError, TypeError:
         return dict(getattr(owner, "__annotations__", {}))

@@ -64,7 +64,7 @@ def shape_of_whole(resolver: Resolver, hint: Any, refusal: TypeError) -> Shape:
     _fields.check_version(pydantic)
     try:
         pydantic.TypeAdapter(hint)  # Unlike the adapter of Validated, this refuses arbitrary classes.
-    except Exception as error:  # The base class of pydantic's errors varies by version, and other errors escape too.
+    except Exception as error:  # Not only pydantic's own errors escape.
         raise TypeError(f"{refusal}. pydantic does not take the hint either") from error
     shape = resolver.finished(hint, within_pydantic=True)
     return shape if shape.is_validated else Validated(hint, shape)

@@ -278,7 +278,7 @@ def checked_adapter(hint: Any) -> Any:
         return _adapter(hint)
     except ImportError:
         raise TypeError(f"{hint!r} would not be checked without pydantic: install it") from None
-    except RuntimeError as error:  # pydantic's own errors were TypeErrors before 2.13
+    except RuntimeError as error:  # the base class of pydantic's own errors
         raise TypeError(str(error)) from None
 
 

@@ -12,7 +12,7 @@ import functools
 import itertools
 import operator
 from collections.abc import Callable, Collection, Iterable
-from typing import Any, TypeAlias
+from typing import Any
 
 from ._containers import Entries, Items
 from ._leaves import is_leaf_of
@@ -21,8 +21,8 @@ from ._records import Record
 from ._shape import Shape, Wrapper
 from ._unions import Union
 
-Column: TypeAlias = tuple[Shape, Collection[Any]]
-Check: TypeAlias = Callable[[Collection[Any]], bool]
+type Column = tuple[Shape, Collection[Any]]
+type Check = Callable[[Collection[Any]], bool]
 
 
 def exactness_check(shape: Shape, with_leaves: bool) -> Check:

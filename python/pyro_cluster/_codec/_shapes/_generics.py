@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import operator
 import sys
-import types
 import typing
 from collections.abc import Mapping, Sequence
 from typing import Annotated, Any, get_args, get_origin
@@ -41,7 +40,6 @@ def substitute(hint: Any, bound: Bindings) -> Any:
     replaced = tuple(substitute(each, bound) for each in arguments)
     if replaced == arguments:
         return hint
-    origin = typing.Union if origin is types.UnionType else origin
     return origin[replaced[0] if len(replaced) == 1 else replaced]
 
 
@@ -59,7 +57,7 @@ def bindings_by_base(hint: Any) -> dict[type, Bindings]:
 
 
 def is_alias(hint: object) -> bool:
-    """Report whether a hint comes from a ``type`` statement, or from its stand-in for older Pythons."""
+    """Report whether a hint comes from a ``type`` statement, or from its stand-in in typing_extensions."""
     return type(hint).__name__ == "TypeAliasType"
 
 

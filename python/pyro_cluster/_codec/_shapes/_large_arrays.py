@@ -30,7 +30,7 @@ def pack_array(value: Any) -> Packed | None:
     data = memoryview(value.reshape(-1).view(numpy.uint8))
     try:
         return Packed(pack_simple({"dtype": value.dtype.str, "shape": value.shape, "data": data}), _FINGERPRINT)
-    except (msgspec.EncodeError, OverflowError):  # msgpack cannot carry 4 GiB.
+    except msgspec.EncodeError, OverflowError:  # msgpack cannot carry 4 GiB.
         return None
 
 

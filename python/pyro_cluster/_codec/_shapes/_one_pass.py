@@ -58,7 +58,7 @@ class OnePass:
     def of(cls, hint: Any, shape: Shape) -> OnePass | None:
         try:
             return cls(hint, shape) if shape.has_records else None
-        except (_Unsuitable, TypeError, NameError):  # the last two say that this version of msgspec lacks the hint
+        except _Unsuitable, TypeError, NameError:  # the last two say that this version of msgspec lacks the hint
             return None
 
     def pack(self, value: object, is_result: bool) -> Packed | None:
@@ -69,7 +69,7 @@ class OnePass:
             if self._has_datetimes:  # msgspec would write an instant, without its offset
                 value = msgspec.to_builtins(value, builtin_types=BYTES)
             return Packed(_encode(value), self._fingerprint)
-        except (AttributeError, OverflowError, TypeError, ValueError):
+        except AttributeError, OverflowError, TypeError, ValueError:
             return None
 
     def unpack(self, packed: Packed) -> Any:
@@ -88,7 +88,7 @@ class OnePass:
         """
         try:
             return plain(value, models.convert) if self._is_exact(value, is_result) else None
-        except (AttributeError, TypeError, ValueError):
+        except AttributeError, TypeError, ValueError:
             return None
 
     def _is_exact(self, value: object, is_result: bool) -> bool:
@@ -99,7 +99,7 @@ class OnePass:
         """Like unpack, for plain data, whose keys take the place of the fingerprint."""
         try:
             return msgspec.convert(data, self._hint) if have_exact_keys(self._shape, (data,)) else msgspec.NODEFAULT
-        except (msgspec.ValidationError, UnicodeEncodeError):
+        except msgspec.ValidationError, UnicodeEncodeError:
             return msgspec.NODEFAULT
 
 

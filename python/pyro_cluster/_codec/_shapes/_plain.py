@@ -88,7 +88,7 @@ def path_of_unsendable(value: object, convert: Callable[[object], object]) -> st
     for step, item in items:
         try:
             convert(item)
-        except (TypeError, ValueError):
+        except TypeError, ValueError:
             return (f".{step}" if isinstance(step, str) else f"[{step!r}]") + path_of_unsendable(item, convert)
     return ""
 

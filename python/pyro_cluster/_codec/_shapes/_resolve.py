@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import collections
-import types
 import typing
 from collections import abc
 from collections.abc import Callable, Sequence
@@ -107,7 +106,7 @@ class Resolver:
         """Return the shape of a hint. Inside a hint that pydantic validates, pydantic decides what is supported."""
         try:
             return self._resolve(hint, within_pydantic)
-        except (TypeError, NameError):  # pydantic also finds the names of the function that defines a class
+        except TypeError, NameError:  # pydantic also finds the names of the function that defines a class
             if not within_pydantic or is_model_class(hint):
                 raise
         return self._models.shape_of_unknown(hint)
@@ -118,7 +117,7 @@ class Resolver:
             return Shape()
         if origin is Annotated:
             return self._annotated(hint, within_pydantic)
-        if origin in (typing.Union, types.UnionType):
+        if origin is typing.Union:
             return self._union(arguments, within_pydantic)
         if origin is typing.Literal or getattr(origin, "_name", "") == "Literal":
             return Choice(arguments)
@@ -147,7 +146,7 @@ class Resolver:
         self._begun.append((hint, within_pydantic, shape))
         try:
             complete()
-        except (TypeError, NameError):
+        except TypeError, NameError:
             del self._begun[known:]
             raise
         return shape

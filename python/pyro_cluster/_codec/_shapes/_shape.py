@@ -6,18 +6,18 @@ import enum
 import functools
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any, Protocol, TypeAlias
+from typing import Any, Protocol
 
 from .._notes import Notes
 from ._plain import SCALARS, path_of_unsendable, plain, record_classes
 
-Step: TypeAlias = Any
+type Step = Any
 """The name of a field, an index or a key. It is None where a shape only passes its value on, as a union does."""
 
-Part: TypeAlias = "tuple[Step, Shape, Any]"
-Convert: TypeAlias = Callable[[Step, "Shape", Any], Any]
+type Part = tuple[Step, Shape, Any]
+type Convert = Callable[[Step, Shape, Any], Any]
 
-Fits: TypeAlias = dict[tuple[int, int], int | None]
+type Fits = dict[tuple[int, int], int | None]
 """The results of fit() so far, by the identities of a union and its data.
 
 Without them, each alternative of a recursive union would look at all that is below it again, in exponential time.
