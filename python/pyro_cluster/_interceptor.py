@@ -12,6 +12,7 @@ from types import TracebackType
 from typing import Any
 
 from ._codec._packed import SCALARS_AND_BYTES
+from ._signatures import signature_of
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,7 +68,7 @@ def check_interceptors(interceptors: Iterable[Interceptor]) -> tuple[Interceptor
             raise TypeError(f"the interceptor {each!r} is a generator: {_FORM}")
         try:
             with contextlib.suppress(ValueError):  # it has no signature
-                inspect.signature(each).bind(None)
+                signature_of(each).bind(None)
         except TypeError as error:
             raise TypeError(f"the interceptor {each!r} cannot be called ({error}): {_FORM}") from None
     return checked

@@ -31,6 +31,8 @@ from collections.abc import Callable, Generator, Iterable
 from dataclasses import dataclass
 from typing import Any, overload
 
+from ._signatures import signature_of
+
 __all__ = ["around", "task"]
 
 type _TaskFunction = Callable[[random.Random], object] | Callable[[], object]
@@ -175,7 +177,7 @@ def _taking_rng(function: Callable[..., object], name: str) -> Callable[[random.
 
 def _accepts(function: Callable[..., object], *args: object) -> bool:
     try:
-        inspect.signature(function, follow_wrapped=False).bind(*args)
+        signature_of(function, follow_wrapped=False).bind(*args)
     except TypeError:
         return False
     return True

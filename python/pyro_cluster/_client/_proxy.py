@@ -10,6 +10,7 @@ import functools
 import inspect
 import itertools
 import sys
+from annotationlib import ForwardRef
 from collections.abc import AsyncIterator, Callable, Coroutine, Generator, Hashable, Iterator
 from typing import Any, Concatenate, NoReturn, Self, cast, overload
 
@@ -19,6 +20,7 @@ from .._codec._signature import Signature
 from .._contract import Contract, declared
 from .._io._runtime import run
 from .._server._expose import Interface, is_typed
+from .._signatures import signature_of
 from ._blocks import Blocks
 from ._by_key import hash_of_key
 from ._call import DESCRIBE, GET_ATTRIBUTE, SET_ATTRIBUTE, Call, Method
@@ -439,8 +441,9 @@ def by_key[R](proxy: R, key: str) -> R:
 
 def _returns_async_iterator(method: Any) -> bool:
     """A Protocol declares an async generator with a plain ``def``."""
-    hint = str(inspect.signature(method).return_annotation).partition("[")[0]
-    is_iterator = hint.endswith(("AsyncIterator", "AsyncIterable", "AsyncGenerator"))
+    hint = signature_of(method).return_annotation
+    text = hint.__forward_arg__ if isinstance(hint, ForwardRef) else str(hint)
+    is_iterator = text.partition("[")[0].endswith(("AsyncIterator", "AsyncIterable", "AsyncGenerator"))
     return is_iterator and not inspect.iscoroutinefunction(method)
 
 

@@ -10,6 +10,7 @@ from collections.abc import Container, Mapping
 from inspect import Parameter
 from typing import Any
 
+from .._signatures import signature_of
 from . import _pydantic
 from ._forwarding import ForwardingSignature, Method, warn_once
 from ._hints import Hint
@@ -191,7 +192,7 @@ def _describe_property(cls: type, name: str) -> tuple[Any, Any]:
 
 def _renames(old: Any, new: Any) -> dict[str, str]:
     """Return the positional parameters that an override calls by other names."""
-    before, now = inspect.signature(old).parameters, inspect.signature(new).parameters
+    before, now = signature_of(old).parameters, signature_of(new).parameters
     pairs = zip(before.values(), now.values(), strict=False)
     return {
         a.name: b.name
@@ -201,7 +202,7 @@ def _renames(old: Any, new: Any) -> dict[str, str]:
 
 
 def _variable_names(function: Any) -> set[str]:
-    return {name for name, each in inspect.signature(function).parameters.items() if each.kind in _VARIABLE}
+    return {name for name, each in signature_of(function).parameters.items() if each.kind in _VARIABLE}
 
 
 def _describe_method(cls: type, name: str, owner: type) -> tuple[list[Parameter], dict[str, Any]]:
@@ -210,7 +211,7 @@ def _describe_method(cls: type, name: str, owner: type) -> tuple[list[Parameter]
     An override inherits missing hints from its bases, such as a Protocol.
     """
     method = getattr(owner, name)
-    parameters = list(inspect.signature(method).parameters.values())
+    parameters = list(signature_of(method).parameters.values())
     has_self = not inspect.ismethod(method) and not isinstance(inspect.getattr_static(owner, name), staticmethod)
     if has_self and parameters and parameters[0].kind is not Parameter.VAR_POSITIONAL:
         del parameters[0]

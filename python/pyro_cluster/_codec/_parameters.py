@@ -6,7 +6,6 @@ the arguments are converted by the likeliest pairing, and a stand-in for the dec
 
 from __future__ import annotations
 
-import inspect
 import types
 import typing
 from collections import abc
@@ -15,6 +14,7 @@ from inspect import Parameter
 from typing import Any
 
 from .._errors import InvalidArgument
+from .._signatures import signature_of
 from ._hints import Hint
 from ._shapes._plain import SCALARS
 
@@ -154,7 +154,7 @@ def parameters_of_wrapper(method: Any, parameters: Sequence[Parameter]) -> list[
     if type(method) is not types.FunctionType:
         return []
     wrapper = _copy_without_attributes(method, method.__closure__)  # The attributes describe the wrapped function.
-    own = list(inspect.signature(wrapper).parameters.values())[1:]
+    own = list(signature_of(wrapper).parameters.values())[1:]
     takes_any = any(each.kind in (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD) for each in own)
     are_the_methods = {each.name for each in own} < {each.name for each in parameters}
     return own if are_the_methods and not takes_any else []
@@ -222,7 +222,7 @@ def names_own_arguments(method: Any) -> bool:
 def _call_converted(
     function: Any, convert: Callable[[str, Any], Any], defaults: Mapping[str, Callable[[], Any]], args: Any, kwargs: Any
 ) -> Any:
-    signature = inspect.signature(function)
+    signature = signature_of(function)
     try:
         bound = signature.bind(*args, **kwargs)
     except TypeError:

@@ -25,6 +25,7 @@ from Pyro5 import errors, serializers
 
 from .._errors import RemoteError
 from .._libraries import Libraries
+from .._signatures import signature_of
 from .._state._storing._graph import slots
 from . import _packed, _serpent, _values
 from ._foreign import exceptions_in, has_foreign_objects, has_models, hides_parameters
@@ -306,7 +307,7 @@ def _is_usable(error: Exception) -> bool:
         reduced: Any = error.__reduce__()
         constructor, args, *_ = reduced
         if _LIBRARY in vars(error) and inspect.isfunction(getattr(constructor, "__init__", None)):
-            inspect.signature(constructor).bind(*args)
+            signature_of(constructor).bind(*args)
         return True
     return False
 

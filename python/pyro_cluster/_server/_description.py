@@ -13,12 +13,12 @@ import inspect
 import re
 import types
 import typing
-from annotationlib import Format
 from collections.abc import Mapping
 from inspect import Parameter
 from typing import Any
 
 from .._codec._shapes._markers import is_field
+from .._signatures import signature_of
 
 # A name without commas, quotes and calls has no room for metadata.
 _ONLY_NAMES = re.compile(r"[\w.\[\]| ]+")
@@ -42,7 +42,7 @@ def describe_methods(cls: type, methods: Mapping[str, Any]) -> dict[str, str]:
 
 
 def _describe(method: Any) -> str:
-    signature = inspect.signature(method, annotation_format=Format.FORWARDREF)
+    signature = signature_of(method)
     namespace = getattr(inspect.unwrap(method), "__globals__", {})
     parameters = [
         each.replace(annotation=_shown_hint(each.annotation, namespace), default=_shown_default(each.default))

@@ -14,6 +14,7 @@ from collections.abc import Callable
 import Pyro5.errors
 
 from .._io._runtime import run
+from .._signatures import signature_of
 from ._guard import Guard
 from ._registration import GroupMember, Standing
 from ._runner import Runner
@@ -28,7 +29,7 @@ _MAX_REASON = 200  # characters
 
 def check_function(function: Callable[[], object]) -> None:
     try:
-        inspect.signature(function).bind()
+        signature_of(function).bind()
     except ValueError:
         pass  # it has no signature
     except TypeError:

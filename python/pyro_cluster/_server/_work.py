@@ -14,6 +14,7 @@ from .._io._blocking import BlockingRuntime
 from .._io._hosts import check_main_guard
 from .._services._subscribe import AsyncEvent, Event, Start, consumer
 from .._settings import _config
+from .._signatures import signature_of
 from ._signals import run_until_signal
 from ._work_loops import TaskWorker, ThreadWorker
 
@@ -108,7 +109,7 @@ def _check_function(function: Callable[..., object]) -> None:
     if _is(inspect.isgeneratorfunction, function) or _is(inspect.isasyncgenfunction, function):
         raise TypeError(f"{function!r} is a generator, whose body a call does not run: remove its yield")
     try:
-        signature = inspect.signature(function, follow_wrapped=False)  # a decorator may supply further arguments
+        signature = signature_of(function, follow_wrapped=False)  # a decorator may supply further arguments
     except ValueError:  # some built-in functions have none
         return
     try:

@@ -7,6 +7,7 @@ import dataclasses
 import enum
 import functools
 import typing
+from annotationlib import Format, get_annotations
 from collections.abc import Iterator
 from typing import Annotated, Any, get_args, get_origin
 
@@ -107,4 +108,4 @@ def _hints(owner: Any) -> dict[str, Any]:
     try:
         return typing.get_type_hints(owner, include_extras=True)
     except NameError, TypeError:
-        return dict(getattr(owner, "__annotations__", {}))
+        return get_annotations(owner, format=Format.FORWARDREF) if callable(owner) else {}

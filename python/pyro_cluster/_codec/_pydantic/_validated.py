@@ -5,10 +5,10 @@ from __future__ import annotations
 import contextlib
 import functools
 import importlib
-import inspect
 from collections.abc import Callable, Collection
 from typing import Any
 
+from ..._signatures import signature_of
 from .._shapes._containers import Entries, Items
 from .._shapes._generics import annotated
 from .._shapes._leaves import Leaf, is_duration
@@ -123,7 +123,7 @@ class Validated(Wrapper):
     def _validator(self) -> Callable[..., Any]:
         if not self.validates_itself:
             return functools.partial(self.adapter.validate_python, **self._name_options)
-        if "by_name" in inspect.signature(self.hint.model_validate).parameters:
+        if "by_name" in signature_of(self.hint.model_validate).parameters:
             return functools.partial(self.hint.model_validate, **self._name_options)
         has_aliases = any(field.aliases for field in self._model_fields)
         if has_aliases and not self.is_table:
