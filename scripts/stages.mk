@@ -141,15 +141,15 @@ test-stalls: venv ## each kind of call and connection while a live server falls 
 
 PYTHON_TESTS = $(WITHOUT_DEV_PACKAGES) --ignore python/tests/replicate
 
-.PHONY: test-pythons test-python-oldest test-python-newest test-python-states
-test-pythons: test-python-oldest test-python-newest test-python-states ## the Python package on the oldest Python and dependencies, and on the newest (NEWEST_PYTHON=3.15)
-test-python-oldest test-python-newest: test-python-%: build
-	@scripts/python.sh $*
-	scripts/in-memory.sh .cache/python-$*/bin/python -m pytest -q -n 3 --dist worksteal -m '$(PLAIN)' $(PYTHON_TESTS)
-test-python-states:
-	@scripts/python.sh oldest
-	@scripts/python.sh newest
-	.cache/python-newest/bin/python python/tests/state/between_pythons.py .cache/python-oldest/bin/python .cache/python-newest/bin/python
+.PHONY: test-pythons test-python-lowest test-python-states
+test-pythons: test-python-lowest test-python-states ## the Python package with its lowest dependencies, and with states that 0.10 writes under Python 3.10, needs the history of git
+test-python-lowest: build
+	@scripts/python.sh lowest
+	scripts/in-memory.sh .cache/python-lowest/bin/python -m pytest -q -n 3 --dist worksteal -m '$(PLAIN)' $(PYTHON_TESTS)
+test-python-states: venv
+	@scripts/python.sh 0.10
+	release=$$(scripts/release.sh 0.10) && \
+	  $(PCLUSTER_PYTHON) python/tests/state/between_pythons.py .cache/python-0.10/bin/python "$$release/python"
 
 .PHONY: test-modes
 test-modes: build venv ## what a Python method and its caller observe, in every mode and with every client (MODES='-k mtls_replicated')

@@ -5,7 +5,7 @@
 #   scripts/venv.sh test     also what "make test" needs
 #   scripts/venv.sh [dev]    also what all other targets need
 #
-# For the first two, on Debian as root it also installs python3 and its venv module if they are missing.
+# scripts/find-python.sh finds or installs the Python of .python-version.  A venv of another Python is made anew.
 set -eu
 cd "$(dirname "$0")/.."
 purpose=${1:-dev}
@@ -21,22 +21,20 @@ esac
 stock_versions=internal/e2e/interop/requirements.txt
 want=$(cat "$stock_versions" python/requirements-*.txt | cksum)
 have=$(cat .venv/made-from 2>/dev/null || true)
+case $(.venv/bin/python --version 2>/dev/null || true) in
+"Python $(cat .python-version)".*) ;;
+*) have= ;;
+esac
 if [ "$have" = "$want" ] && [ -e ".venv/has-$purpose" ]; then
     exit 0
 fi
 
-if ! python3 -c 'import venv, ensurepip' 2>/dev/null; then
+if [ "$have" != "$want" ]; then
     # "make demo" and "make test" promise to do all their set-up, so they do not wait for CI=true.
     [ "$purpose" = dev ] || export CI=true
-    scripts/need-packages.sh python3 python3-venv
-fi
-if ! python3 -c 'import sys; sys.exit(sys.version_info < (3, 10))'; then
-    echo "venv.sh: python3 is $(python3 --version), want 3.10 or newer" >&2
-    exit 1
-fi
-if [ "$have" != "$want" ]; then
+    python=$(scripts/find-python.sh)
     rm -rf .venv
-    python3 -m venv .venv
+    "$python" -m venv .venv
     echo "$PWD/python" >"$(.venv/bin/python -c 'import sysconfig; print(sysconfig.get_path("purelib"))')/pyro_cluster.pth"
     echo "$want" >.venv/made-from
 fi

@@ -4,7 +4,8 @@
 set -eu
 cd "$(dirname "$0")/.."
 kit=$PWD/.cache/windows
-python=3.12
+# conda-forge has no Python 3.15 for Windows yet.  The tests import the package from the checkout, so pip does not refuse it.
+python=3.14
 
 fail() {
     echo "wine-setup.sh: $*" >&2

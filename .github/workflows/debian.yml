@@ -19,7 +19,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: ${{ inputs.timeout-minutes }}
     container:
-      image: buildpack-deps:bookworm
+      image: python:3.15-bookworm
       # The tests need privileges for namespaces, FUSE and a second systemd, and an init that reaps killed processes.
       # scripts/in-memory.sh uses /dev/shm only if that is large and allows programs.
       options: --privileged --init --tmpfs /dev/shm:rw,exec,size=6g

@@ -30,5 +30,5 @@ jobs:
           check-latest: true
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.13"
+          python-version-file: .python-version
       - run: python scripts/quick_start.py

@@ -29,7 +29,7 @@ jobs:
           cache: false # A release must not depend on what another run has left.
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.13"
+          python-version-file: .python-version
       - run: make dist VERSION="$GITHUB_REF_NAME" IMAGE_REPOSITORY="$REGISTRY/pyro-cluster"
         env:
           REGISTRY: ${{ vars.PUBLISH_REGISTRY || 'localhost' }}
@@ -92,6 +92,9 @@ jobs:
           go-version: "1.27"
           check-latest: true
           cache: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version-file: .python-version
       - uses: actions/download-artifact@v8
         with:
           name: dist

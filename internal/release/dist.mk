@@ -49,7 +49,7 @@ dist: venv ## a release in bin/dist/VERSION: wheels, archives, packages, images,
 	@.venv/bin/python scripts/dist.py --version='$(GIVEN_VERSION)' --arch='$(PACKAGES_ARCH)' --repository='$(IMAGE_REPOSITORY)'
 
 ENGINE ?= podman
-PYTHON_IMAGE ?= python:3.13-slim
+PYTHON_IMAGE ?= python:3.15-slim
 
 .PHONY: example-images
 example-images: ## images of examples/kubernetes and of the README's bank, also as bin/*bank.tar (ENGINE=podman)

@@ -43,7 +43,7 @@ unsent: collections.deque[bytes] = collections.deque()
 def encode(reply: Message) -> bytes:
     try:
         return msgspec.json.encode(reply)
-    except TypeError, UnicodeEncodeError:
+    except (TypeError, UnicodeEncodeError):
         # Only the slower json takes a subclass of str, or the lone surrogates that the name of a file may have.
         return json.dumps(reply).encode()
 
@@ -90,7 +90,8 @@ def import_script() -> None:
     sys.path = [str(SCRIPT.parent), *filter(None, sys.path)]
     name = SCRIPT.stem if SCRIPT.stem not in sys.modules else "__load_script__"
     loader = importlib.machinery.SourceFileLoader(name, str(SCRIPT))
-    spec = importlib.util.spec_from_file_location(name, SCRIPT, loader=loader)
+    # The stubs still ask for load_module, which Python 3.15 has removed.
+    spec = importlib.util.spec_from_file_location(name, SCRIPT, loader=loader)  # type: ignore[arg-type]
     assert spec is not None
     sys.modules[name] = importlib.util.module_from_spec(spec)
     loader.exec_module(sys.modules[name])
@@ -211,7 +212,7 @@ class Checks:
     """The generators of ``@load.around``. Both halves of each run in the main thread."""
 
     def __init__(self) -> None:
-        self._open: dict[int, Generator[None, Any]] = {}
+        self._open: dict[int, Generator[None, Any, None]] = {}
 
     def advance(self, request: Message) -> Message:
         try:
