@@ -18,8 +18,7 @@ import (
 	"strconv"
 	"strings"
 	"sync/atomic"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/parse"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/textfile"
@@ -143,7 +142,7 @@ func parsePlaceholder(text string) (placeholder, int, error) {
 	case text == "counter":
 		return func(call uint64, _ *rand.Rand) string { return strconv.FormatUint(call, 10) }, 0, nil
 	case text == "uuid":
-		return func(uint64, *rand.Rand) string { return uuid.NewString() }, 0, nil
+		return func(uint64, *rand.Rand) string { return uuid.NewV4().String() }, 0, nil
 	case name == "random":
 		n, err := parse.Uint(option)
 		if err != nil || n == 0 {
