@@ -118,8 +118,8 @@ func isWildcard(token string) bool { return token == anyToken || token == restTo
 func IsCluster(topic string) bool { return strings.HasPrefix(topic, clusterPrefix) }
 
 // Fold returns the case-folded form in which topics are compared: two topics have the same one if
-// and only if strings.EqualFold says that they are equal. It may be up to half as long again as the
-// topic. Fold does not allocate if the topic is already folded.
+// and only if simple case folding of Unicode 15 makes them equal. It may be up to half as long again
+// as the topic. Fold does not allocate if the topic is already folded.
 func Fold(topic string) string {
 	for i := range len(topic) {
 		if c := topic[i]; c >= utf8.RuneSelf || ('A' <= c && c <= 'Z') {
@@ -133,10 +133,29 @@ func Fold(topic string) string {
 // those that share it, such as the two small sigmas. The dotted I and the dotless i are exceptions:
 // Unicode does not fold them, although their other case is a plain letter.
 func foldRune(r rune) rune {
-	if r == 'İ' || r == 'ı' {
+	if r == 'İ' || r == 'ı' || unicode.Is(laterCapitals, r) {
 		return r
 	}
 	return unicode.ToLower(unicode.ToUpper(r))
+}
+
+// IsUpper reports whether r is a capital letter in Unicode 15, which [Fold] follows.
+func IsUpper(r rune) bool { return unicode.IsUpper(r) && !unicode.Is(laterCapitals, r) }
+
+// Stored data: topics are stored under their folded names, and nodes of different releases must agree
+// on those. So the capital letters that Unicode has gained since version 15 have no case in a topic.
+var laterCapitals = &unicode.RangeTable{
+	R16: []unicode.Range16{
+		{Lo: 0x1c89, Hi: 0x1c89, Stride: 1},
+		{Lo: 0xa7cb, Hi: 0xa7cc, Stride: 1},
+		{Lo: 0xa7ce, Hi: 0xa7ce, Stride: 1},
+		{Lo: 0xa7d2, Hi: 0xa7d4, Stride: 2},
+		{Lo: 0xa7da, Hi: 0xa7dc, Stride: 2},
+	},
+	R32: []unicode.Range32{
+		{Lo: 0x10d50, Hi: 0x10d65, Stride: 1}, // Garay
+		{Lo: 0x16ea0, Hi: 0x16eb8, Stride: 1}, // Beria Erfe
+	},
 }
 
 // Kind says how a [Pattern] matches topics. [Pattern.String] begins with it.

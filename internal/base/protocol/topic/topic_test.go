@@ -1,6 +1,8 @@
 package topic
 
 import (
+	"fmt"
+	"hash/crc32"
 	"regexp"
 	"strings"
 	"testing"
@@ -63,10 +65,14 @@ func checkError(t *testing.T, input string, err error, want string) {
 	}
 }
 
-// Folding is what strings.EqualFold says, for every character.
+// Folding is what strings.EqualFold says, except where Unicode has changed since version 15.
 func TestFoldRune(t *testing.T) {
 	t.Parallel()
 	for r := range unicode.MaxRune + 1 {
+		const laterPairs = "\u0390\u1fd3\u03b0\u1fe3\ufb05\ufb06"
+		if unicode.Is(laterCapitals, unicode.ToUpper(r)) || strings.ContainsRune(laterPairs, r) {
+			continue
+		}
 		folded := foldRune(r)
 		same := folded == r
 		for other := unicode.SimpleFold(r); other != r; other = unicode.SimpleFold(other) {
@@ -78,6 +84,21 @@ func TestFoldRune(t *testing.T) {
 		if !same {
 			t.Errorf("%U: got %U, which differs by more than case", r, folded)
 		}
+	}
+}
+
+// The checksum is that of release 0.10, built with Go 1.26.  If a newer Go changes it, add the capital
+// letters of its Unicode version to laterCapitals.
+func TestCaseIsThatOfStoredTopics(t *testing.T) {
+	t.Parallel()
+	sum := crc32.NewIEEE()
+	for r := range unicode.MaxRune + 1 {
+		if folded := foldRune(r); folded != r || IsUpper(r) {
+			fmt.Fprintln(sum, r, folded, IsUpper(r))
+		}
+	}
+	if got, want := sum.Sum32(), uint32(0x60be563a); got != want {
+		t.Errorf("Unicode %s: got the checksum %#x, want %#x", unicode.Version, got, want)
 	}
 }
 

@@ -3,6 +3,8 @@ package topicrules
 import (
 	"strings"
 	"unicode"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/topic"
 )
 
 const (
@@ -21,22 +23,22 @@ const (
 // ObjectTopic returns the topic of an object's log.  It escapes upper case, since names are case-sensitive
 // and topics are not.
 func ObjectTopic(object string) string {
-	var topic strings.Builder
-	topic.WriteString(ObjectPrefix)
+	var name strings.Builder
+	name.WriteString(ObjectPrefix)
 	for _, r := range object {
-		if unicode.IsUpper(r) || r == '^' {
-			topic.WriteByte('^')
+		if topic.IsUpper(r) || r == '^' {
+			name.WriteByte('^')
 		}
-		topic.WriteRune(r)
+		name.WriteRune(r)
 	}
-	return topic.String()
+	return name.String()
 }
 
 // ObjectOfTopic undoes [ObjectTopic] for a topic in lower case: "^b" is "B", and "^^" is "^".
-func ObjectOfTopic(topic string) string {
+func ObjectOfTopic(folded string) string {
 	var name strings.Builder
 	escaped := false
-	for _, r := range strings.TrimPrefix(topic, ObjectPrefix) {
+	for _, r := range strings.TrimPrefix(folded, ObjectPrefix) {
 		switch {
 		case escaped:
 			name.WriteRune(unicode.ToUpper(r))
