@@ -100,7 +100,7 @@ func (h *race) supervise() {
 	p := h.p
 	h.open, h.results = []*replica{h.first}, make(chan *backup)
 	since := h.start // start of the current interval
-	after := func(d time.Duration) <-chan time.Time { return afterOrNow(d - time.Duration(p.now()-since)) }
+	after := func(d time.Duration) <-chan time.Time { return time.After(d - time.Duration(p.now()-since)) }
 	var hedge, rescue, ping, check <-chan time.Time
 	if p.opts.AttemptTimeout == 0 {
 		ping, check = after(pingAfter), after(h.interval)
@@ -143,17 +143,6 @@ func (h *race) supervise() {
 			h.cancel(core.ErrClosed)
 		}
 	}
-}
-
-// afterOrNow is [time.After], but does not make a timer that is already due.  Under testing/synctest, such
-// timers crash the race detector if several goroutines receive from them at once (golang/go#78156).
-func afterOrNow(d time.Duration) <-chan time.Time {
-	if d > 0 {
-		return time.After(d)
-	}
-	due := make(chan time.Time, 1)
-	due <- time.Now()
-	return due
 }
 
 // close records the end of the attempt at r.
