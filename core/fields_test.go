@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"iter"
 	"reflect"
@@ -216,18 +217,20 @@ type (
 	textual struct{}
 )
 
-func (*embedding) Run()                          {}
-func (ownBase) Inherited()                       {}
-func (cycle) Turn()                              {}
-func (textual) String() string                   { return "" }
-func (textual) Error() string                    { return "" }
-func (textual) GoString() string                 { return "" }
-func (textual) MarshalText() ([]byte, error)     { return nil, nil }
-func (*textual) UnmarshalText(text []byte) error { return nil }
-func (textual) MarshalJSON() ([]byte, error)     { return nil, nil }
-func (textual) Close() error                     { return nil }
-func (textual) Read(n int) string                { return "" }
-func (textual) Items() iter.Seq[int]             { return nil }
+func (*embedding) Run()                                    {}
+func (ownBase) Inherited()                                 {}
+func (cycle) Turn()                                        {}
+func (textual) String() string                             { return "" }
+func (textual) Error() string                              { return "" }
+func (textual) GoString() string                           { return "" }
+func (textual) MarshalText() ([]byte, error)               { return nil, nil }
+func (*textual) UnmarshalText(text []byte) error           { return nil }
+func (textual) MarshalJSON() ([]byte, error)               { return nil, nil }
+func (textual) MarshalJSONTo(*jsontext.Encoder) error      { return nil }
+func (*textual) UnmarshalJSONFrom(*jsontext.Decoder) error { return nil }
+func (textual) Close() error                               { return nil }
+func (textual) Read(n int) string                          { return "" }
+func (textual) Items() iter.Seq[int]                       { return nil }
 
 func TestMethodsForCallers(t *testing.T) {
 	t.Parallel()

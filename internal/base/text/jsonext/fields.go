@@ -3,7 +3,7 @@ package jsonext
 import (
 	"cmp"
 	"encoding"
-	"encoding/json"
+	"encoding/json/v2"
 	"reflect"
 	"slices"
 	"strings"
@@ -32,7 +32,12 @@ func (v value) marshalsItself() bool {
 	if v.isAddressable {
 		t = reflect.PointerTo(t)
 	}
-	return t.Implements(reflect.TypeFor[json.Marshaler]()) || t.Implements(reflect.TypeFor[encoding.TextMarshaler]())
+	return slices.ContainsFunc(marshalers, t.Implements)
+}
+
+var marshalers = []reflect.Type{
+	reflect.TypeFor[json.Marshaler](), reflect.TypeFor[json.MarshalerTo](),
+	reflect.TypeFor[encoding.TextMarshaler](), reflect.TypeFor[encoding.TextAppender](),
 }
 
 // indirect follows a pointer, and returns other values as they are.
@@ -83,7 +88,7 @@ type field struct {
 	isTagged bool   // the key comes from a tag
 }
 
-// yieldsTo reports whether other keeps f from being written, by the rules in the comment of [json.Marshal].
+// yieldsTo reports whether other keeps f from being written, by the rules of encoding/json.
 func (f field) yieldsTo(other field) bool {
 	if other.key != f.key || other.path == f.path {
 		return false
@@ -102,10 +107,11 @@ func flatten(v value, path string, outer []reflect.Type) (fields []field) {
 		if tag == "-" || declared.Name == "_" || holdsNoData(declared.Type) {
 			continue
 		}
-		name, _, _ := strings.Cut(tag, ",")
+		name, options, _ := strings.Cut(tag, ",")
 		f := field{value: value{declared.Type, v.isAddressable}, path: path + "." + declared.Name, depth: len(outer), isTagged: name != ""}
 		inner := f.value.indirect()
-		embedsStruct := declared.Anonymous && inner.Kind() == reflect.Struct
+		isEmbedded := declared.Anonymous || declared.IsExported() && slices.Contains(strings.Split(options, ","), "embed")
+		embedsStruct := isEmbedded && inner.Kind() == reflect.Struct
 		if embedsStruct && !f.isTagged {
 			if !slices.Contains(outer, v.Type) { // a struct may embed a pointer to itself
 				fields = append(fields, flatten(inner, f.path, append(outer, v.Type))...)

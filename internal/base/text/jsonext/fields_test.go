@@ -4,6 +4,7 @@ package jsonext
 
 import (
 	"context"
+	"encoding/json/jsontext"
 	"log/slog"
 	"math/big"
 	"net/netip"
@@ -32,9 +33,15 @@ type (
 		Number int `json:"ID"`
 	}
 	money struct{ cents int }
+	ratio struct{ percent int }
+	color struct{ rgb int }
 )
 
 func (*money) MarshalJSON() ([]byte, error) { return []byte("0"), nil }
+
+func (ratio) MarshalJSONTo(e *jsontext.Encoder) error { return e.WriteToken(jsontext.Int(0)) }
+
+func (color) AppendText(b []byte) ([]byte, error) { return append(b, "black"...), nil }
 
 func TestOmittedFields(t *testing.T) {
 	t.Parallel()
@@ -62,6 +69,10 @@ func TestOmittedFields(t *testing.T) {
 			left
 			right
 		}{}, "left.ID right.ID"},
+		"embedded by a tag": {&struct {
+			Left left `json:",embed"`
+			ID   int
+		}{}, "Left.ID"},
 		"a tag wins": {&struct {
 			left
 			named
@@ -71,6 +82,8 @@ func TestOmittedFields(t *testing.T) {
 			Sum   big.Int
 			Hosts map[int]netip.Addr
 			Paid  []money
+			Share ratio
+			Color color
 		}{}, ""},
 		"left out on purpose": {&struct {
 			cache int  `json:"-"`
