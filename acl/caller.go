@@ -52,11 +52,11 @@ func (g *Guard) Who(ctx context.Context) string {
 
 // As returns a context with the caller that [Guard.Who] serialized, on this node or another.
 func (g *Guard) As(ctx context.Context, who string) context.Context {
-	at := strings.LastIndexByte(who, '@')
-	if at < 0 {
+	name, address, ok := strings.CutLast(who, "@")
+	if !ok {
 		return ctx
 	}
-	c := Caller{Name: who[:at], Address: who[at+1:]}
+	c := Caller{Name: name, Address: address}
 	c.Local = c.Address == local
 	return WithCaller(ctx, c)
 }

@@ -258,8 +258,8 @@ func folded(do Action, name string) string {
 
 // splitCall divides NAME.METHOD at its last dot.
 func splitCall(text string) (name, method string) {
-	if i := strings.LastIndexByte(text, '.'); i >= 0 {
-		return text[:i], text[i+1:]
+	if name, method, ok := strings.CutLast(text, "."); ok {
+		return name, method
 	}
 	return text, "*"
 }

@@ -137,8 +137,7 @@ func TestLeaseNotEnded(t *testing.T) {
 		l := newLessor(s.View, s.apply)
 		s.refuses = true
 		runningLessor(t, l)
-		time.Sleep(11 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(11 * time.Second)
 		if gone := l.Renew([]string{"a"}); len(gone) > 0 {
 			t.Errorf("got %q gone, want none", gone)
 		}

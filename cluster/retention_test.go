@@ -61,8 +61,7 @@ func TestOldEventsGo(t *testing.T) {
 			{20 * time.Second, "1 1 0", 1},
 			{time.Hour, "1 0 0", 2},
 		} {
-			time.Sleep(step.after) // the clock of the test
-			synctest.Wait()
+			synctest.Sleep(step.after) // the clock of the test
 			var events []any
 			for topic := range a.state.View().Topics("") {
 				events = append(events, topic.Last-topic.First+1)
@@ -108,8 +107,7 @@ func TestFullDisk(t *testing.T) {
 		look(150, false)
 		look(100, false)
 		free.Store(0)
-		time.Sleep(2 * diskAlarmTick) // the clock of the test
-		synctest.Wait()
+		synctest.Sleep(2 * diskAlarmTick) // the clock of the test
 		if !a.state.View().IsFull("n1") || a.count[fsm.KindDiskFull].Load() != 2 {
 			t.Errorf("after a tick: got full %t with %d commands, want true with 2", a.state.View().IsFull("n1"), a.count[fsm.KindDiskFull].Load())
 		}

@@ -74,8 +74,7 @@ func (v *fakeVoters) pass(d time.Duration, errs ...time.Duration) {
 	v.mu.Lock()
 	v.errs = errs
 	v.mu.Unlock()
-	time.Sleep(d)
-	synctest.Wait()
+	synctest.Sleep(d)
 }
 
 // check compares the error of a timestamp, and the sum of the steps so far.

@@ -140,8 +140,7 @@ func TestRoutedStreamStaysWithFormerMember(t *testing.T) {
 		member.Store(&next)
 		s := client.Load()
 		for range 3 {
-			time.Sleep(3 * time.Second)
-			synctest.Wait()
+			synctest.Sleep(3 * time.Second)
 			if err := s.group.do(t.Context(), request{kind: forward, name: "connect", session: s}); err != nil {
 				t.Fatal(err)
 			}

@@ -263,9 +263,9 @@ func (d *decoder) strs(list *[]string) {
 	}
 }
 
-func (d *decoder) uint(n *uint64) { decodeTo(d, n, d.dec.DecodeUint64) }
-func (d *decoder) int(n *int64)   { decodeTo(d, n, d.dec.DecodeInt64) }
-func (d *decoder) bool(b *bool)   { decodeTo(d, b, d.dec.DecodeBool) }
+func (d *decoder) uint(n *uint64) { d.decodeTo(n, d.dec.DecodeUint64) }
+func (d *decoder) int(n *int64)   { d.decodeTo(n, d.dec.DecodeInt64) }
+func (d *decoder) bool(b *bool)   { d.decodeTo(b, d.dec.DecodeBool) }
 
 func (d *decoder) byte(b *uint8) {
 	var n uint64
@@ -277,7 +277,7 @@ func (d *decoder) byte(b *uint8) {
 	*b = uint8(n)
 }
 
-func decodeTo[T any](d *decoder, to *T, decode func() (T, error)) {
+func (d *decoder) decodeTo[T any](to *T, decode func() (T, error)) {
 	if d.err != nil {
 		return
 	}

@@ -13,7 +13,7 @@ func ClusterOfSnapshot(r io.Reader) (string, error) {
 	sr := &snapshotReader{r: bufio.NewReader(r), sum: crc32.New(castagnoli), dec: newDecoder(nil)}
 	sr.readStart()
 	var h head
-	get(sr, codeHead, &h)
+	sr.get(codeHead, &h)
 	if sr.err != nil {
 		return "", fmt.Errorf("fsm: read snapshot: byte %d: %w", sr.offset, sr.err)
 	}

@@ -38,7 +38,7 @@ func (v *View) persistJobs(sw *snapshotWriter) {
 		t.delays.persist(sw)
 		for _, c := range t.cursors.all() {
 			c.Schedule.persist(sw)
-			put(sw, codeLetters, &c.letters)
+			sw.put(codeLetters, &c.letters)
 			c.letters.dead.persist(sw)
 			c.letters.plain.persist(sw)
 		}
@@ -46,17 +46,17 @@ func (v *View) persistJobs(sw *snapshotWriter) {
 }
 
 func (s Schedule) persist(sw *snapshotWriter) {
-	put(sw, codeCount, new(uint64(s.Len())))
+	sw.put(codeCount, new(uint64(s.Len())))
 	var r scheduledRecord // reused, since it escapes to the heap
 	for r.number, r.Scheduled = range s.From(0) {
-		put(sw, codeScheduled, &r)
+		sw.put(codeScheduled, &r)
 	}
 }
 
 func (s offsetSet) persist(sw *snapshotWriter) {
-	put(sw, codeCount, new(uint64(s.runs.len())))
+	sw.put(codeCount, new(uint64(s.runs.len())))
 	for last, first := range s.runs.all() {
-		put(sw, codeRange, &Range{first, last})
+		sw.put(codeRange, &Range{first, last})
 	}
 }
 
@@ -67,7 +67,7 @@ func (sr *snapshotReader) jobs(v *View) {
 		t.delays = sr.schedule()
 		for _, c := range t.cursors.all() {
 			c.Schedule = sr.schedule()
-			get(sr, codeLetters, &c.letters)
+			sr.get(codeLetters, &c.letters)
 			c.letters.dead = sr.offsetSet()
 			c.letters.plain = sr.offsetSet()
 		}
@@ -76,11 +76,11 @@ func (sr *snapshotReader) jobs(v *View) {
 
 func (sr *snapshotReader) schedule() Schedule {
 	var count uint64
-	get(sr, codeCount, &count)
+	sr.get(codeCount, &count)
 	var r scheduledRecord
-	return scheduleOf(readTree(sr, count, func() (uint64, Scheduled) {
+	return scheduleOf(sr.readTree(count, func() (uint64, Scheduled) {
 		r = scheduledRecord{}
-		get(sr, codeScheduled, &r)
+		sr.get(codeScheduled, &r)
 		if r.Letter != nil {
 			sr.share.text(&r.Letter.Topic)
 		}
@@ -90,10 +90,10 @@ func (sr *snapshotReader) schedule() Schedule {
 
 func (sr *snapshotReader) offsetSet() offsetSet {
 	var count uint64
-	get(sr, codeCount, &count)
-	return offsetSet{readTree(sr, count, func() (last, first uint64) {
+	sr.get(codeCount, &count)
+	return offsetSet{sr.readTree(count, func() (last, first uint64) {
 		var r Range
-		get(sr, codeRange, &r)
+		sr.get(codeRange, &r)
 		return r.Last, r.First
 	})}
 }

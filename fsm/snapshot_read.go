@@ -67,25 +67,25 @@ func (sr *snapshotReader) view() *View {
 		sr.codeMember = codeMember2
 	}
 	var h head
-	get(sr, codeHead, &h)
+	sr.get(codeHead, &h)
 	v := &View{index: h.index, revision: h.revision, clusterID: h.clusterID, time: h.time}
-	v.entries = readTree(sr, h.entries, sr.entry)
+	v.entries = sr.readTree(h.entries, sr.entry)
 	sr.share = newSharer(v)
-	v.groups = readTree(sr, h.groups, sr.group)
-	v.nodes = readTree(sr, h.nodes, sr.node)
-	v.sessions.byID = readTree(sr, h.sessions, sr.session)
+	v.groups = sr.readTree(h.groups, sr.group)
+	v.nodes = sr.readTree(h.nodes, sr.node)
+	v.sessions.byID = sr.readTree(h.sessions, sr.session)
 	v.sessions.tickets = h.tickets
 	sr.index(&v.sessions)
 	if version >= 2 {
 		var subs subscribersHead
-		get(sr, codeSubscribersHead, &subs)
-		v.subscribers = readTree(sr, subs.count, sr.subscriber)
+		sr.get(codeSubscribersHead, &subs)
+		v.subscribers = sr.readTree(subs.count, sr.subscriber)
 		v.subscribersVersion = subs.version
 	}
 	if version >= 3 {
 		var count uint64
-		get(sr, codeCount, &count)
-		v.incarnations = readTree(sr, count, sr.incarnation)
+		sr.get(codeCount, &count)
+		v.incarnations = sr.readTree(count, sr.incarnation)
 	}
 	if version >= 5 {
 		sr.extras(v)
@@ -109,19 +109,19 @@ func (sr *snapshotReader) view() *View {
 
 func (sr *snapshotReader) entry() (string, *Entry) {
 	var e Entry
-	get(sr, sr.codeEntry, &e)
+	sr.get(sr.codeEntry, &e)
 	e.Tags = sr.tags.share(e.Tags)
 	return e.Name, &e
 }
 
 func (sr *snapshotReader) group() (string, *Group) {
 	var g groupRecord
-	get(sr, codeGroup, &g)
+	sr.get(codeGroup, &g)
 	sr.share.text(&g.Name)
 	g.Tags = sr.share.groupTags(g.Tags)
 	for range g.members {
 		var m Member
-		get(sr, sr.codeMember, &m)
+		sr.get(sr.codeMember, &m)
 		if sr.err != nil {
 			break
 		}
@@ -141,38 +141,38 @@ func (sr *snapshotReader) group() (string, *Group) {
 
 func (sr *snapshotReader) node() (string, *Node) {
 	var n Node
-	get(sr, sr.codeNode, &n)
+	sr.get(sr.codeNode, &n)
 	return n.ID, &n
 }
 
 func (sr *snapshotReader) subscriber() (string, *Subscriber) {
 	var s Subscriber
-	get(sr, sr.codeSubscriber, &s)
+	sr.get(sr.codeSubscriber, &s)
 	return s.URI, &s
 }
 
 func (sr *snapshotReader) incarnation() (string, uint64) {
 	var r incarnationRecord
-	get(sr, codeIncarnation, &r)
+	sr.get(codeIncarnation, &r)
 	return r.node, r.incarnation
 }
 
 // extras reads the records that were added in format 1.
 func (sr *snapshotReader) extras(v *View) {
 	var x extras
-	get(sr, codeExtras, &x)
+	sr.get(codeExtras, &x)
 	v.format = x.format
 	if v.format > Format {
 		sr.corrupt("format %d, want at most %d", v.format, Format) // a newer format would have a newer snapshot version
 	}
-	v.leases = readTree(sr, x.leases, func() (string, *Lease) {
+	v.leases = sr.readTree(x.leases, func() (string, *Lease) {
 		var l Lease
-		get(sr, codeLease, &l)
+		sr.get(codeLease, &l)
 		return l.ID, &l
 	})
-	v.locks = readTree(sr, x.locks, func() (string, *Lock) {
+	v.locks = sr.readTree(x.locks, func() (string, *Lock) {
 		var l Lock
-		get(sr, codeLock, &l)
+		sr.get(codeLock, &l)
 		if sr.err == nil && len(l.Claims) == 0 {
 			sr.corrupt("lock %q has no claim", l.Name)
 		}
@@ -184,11 +184,11 @@ func (sr *snapshotReader) extras(v *View) {
 	})
 	sr.keep(v)
 	var h historyRecord
-	get(sr, codeHistory, &h)
+	sr.get(codeHistory, &h)
 	v.history.floor = h.floor
 	for range h.count {
 		var c Change
-		get(sr, codeChange, &c)
+		sr.get(codeChange, &c)
 		if sr.err != nil {
 			return
 		}
@@ -240,10 +240,10 @@ func (sr *snapshotReader) keep(v *View) {
 
 func (sr *snapshotReader) session() (string, *session) {
 	var s sessionRecord
-	get(sr, codeSession, &s)
-	s.results = resultsOf(readTree(sr, s.count, func() (uint64, Result) {
+	sr.get(codeSession, &s)
+	s.results = resultsOf(sr.readTree(s.count, func() (uint64, Result) {
 		var r resultRecord
-		get(sr, sr.codeResult, &r)
+		sr.get(sr.codeResult, &r)
 		return r.sequence, r.Result
 	}))
 	return s.id, &s.session
@@ -266,7 +266,7 @@ func (sr *snapshotReader) index(s *sessions) {
 }
 
 // readTree reads n records in the order of their keys.
-func readTree[K cmp.Ordered, V any](sr *snapshotReader, n uint64, read func() (K, V)) tree[K, V] {
+func (sr *snapshotReader) readTree[K cmp.Ordered, V any](n uint64, read func() (K, V)) tree[K, V] {
 	var b treeBuilder[K, V]
 	var last K
 	for i := range n {
@@ -300,7 +300,7 @@ func (sr *snapshotReader) readStart() (version byte) {
 }
 
 // get reads one record.
-func get[T any](sr *snapshotReader, code func(coder, *T), record *T) {
+func (sr *snapshotReader) get[T any](code func(coder, *T), record *T) {
 	sr.dec.reset(sr.read(sr.length()))
 	if sr.err != nil {
 		return
@@ -401,10 +401,10 @@ func (sr *snapshotReader) finish() {
 // documents reads the records that were added in format 3.
 func (sr *snapshotReader) documents() tree[string, *Document] {
 	var count uint64
-	get(sr, codeCount, &count)
-	return readTree(sr, count, func() (string, *Document) {
+	sr.get(codeCount, &count)
+	return sr.readTree(count, func() (string, *Document) {
 		var d Document
-		get(sr, codeDocument, &d)
+		sr.get(codeDocument, &d)
 		return d.Name, &d
 	})
 }
@@ -412,11 +412,11 @@ func (sr *snapshotReader) documents() tree[string, *Document] {
 // topics reads the records that were added in format 2.
 func (sr *snapshotReader) topics(v *View) {
 	var h topicsHead
-	get(sr, codeTopicsHead, &h)
-	v.topics = readTree(sr, h.topics, sr.topic)
+	sr.get(codeTopicsHead, &h)
+	v.topics = sr.readTree(h.topics, sr.topic)
 	v.eventIDs = sr.eventIDs(&h, v.format)
-	v.full = readTree(sr, h.full, func() (id string, _ struct{}) {
-		get(sr, codeID, &id)
+	v.full = sr.readTree(h.full, func() (id string, _ struct{}) {
+		sr.get(codeID, &id)
 		return id, struct{}{}
 	})
 }
@@ -427,7 +427,7 @@ func (sr *snapshotReader) eventIDs(h *topicsHead, format uint8) eventIDs {
 	var previous uint64
 	for range h.ids {
 		var x eventIDRecord
-		get(sr, codeEventID, &x)
+		sr.get(codeEventID, &x)
 		if sr.err == nil && x.place <= previous {
 			sr.corrupt("place %d of an id after %d", x.place, previous)
 		}
@@ -443,15 +443,15 @@ func (sr *snapshotReader) eventIDs(h *topicsHead, format uint8) eventIDs {
 
 func (sr *snapshotReader) topic() (string, *Topic) {
 	var t topicRecord
-	get(sr, codeTopic, &t)
-	t.Topic.segments = readTree(sr, t.segments, func() (uint64, *Segment) {
+	sr.get(codeTopic, &t)
+	t.Topic.segments = sr.readTree(t.segments, func() (uint64, *Segment) {
 		var s Segment
-		get(sr, codeSegment, &s)
+		sr.get(codeSegment, &s)
 		return s.First, &s
 	})
-	t.Topic.cursors = readTree(sr, t.cursors, func() (string, *Cursor) {
+	t.Topic.cursors = sr.readTree(t.cursors, func() (string, *Cursor) {
 		var c Cursor
-		get(sr, sr.codeCursor, &c)
+		sr.get(sr.codeCursor, &c)
 		return c.Name, &c
 	})
 	return t.Name, &t.Topic

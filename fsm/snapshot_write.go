@@ -30,36 +30,36 @@ func (v *View) Persist(w io.Writer) error {
 	if v.format == 0 {
 		entry, member = codeEntry4, codeMember4
 	}
-	put(sw, codeHead, &head{
+	sw.put(codeHead, &head{
 		index: v.index, revision: v.revision, clusterID: v.clusterID, time: v.time, tickets: v.sessions.tickets,
 		entries: uint64(v.entries.len()), groups: uint64(v.groups.len()),
 		nodes: uint64(v.nodes.len()), sessions: uint64(v.sessions.byID.len()),
 	})
 	for _, e := range v.entries.all() {
-		put(sw, entry, e)
+		sw.put(entry, e)
 	}
 	for _, g := range v.groups.all() {
-		put(sw, codeGroup, &groupRecord{*g, uint64(len(g.Members))})
+		sw.put(codeGroup, &groupRecord{*g, uint64(len(g.Members))})
 		for i := range g.Members {
-			put(sw, member, &g.Members[i])
+			sw.put(member, &g.Members[i])
 		}
 	}
 	for _, n := range v.nodes.all() {
-		put(sw, codeNode, n)
+		sw.put(codeNode, n)
 	}
 	for id, s := range v.sessions.byID.all() {
-		put(sw, codeSession, &sessionRecord{*s, id, uint64(s.results.len())})
+		sw.put(codeSession, &sessionRecord{*s, id, uint64(s.results.len())})
 		for sequence, r := range s.results.all() {
-			put(sw, result, &resultRecord{sequence, r})
+			sw.put(result, &resultRecord{sequence, r})
 		}
 	}
-	put(sw, codeSubscribersHead, &subscribersHead{uint64(v.subscribers.len()), v.subscribersVersion})
+	sw.put(codeSubscribersHead, &subscribersHead{uint64(v.subscribers.len()), v.subscribersVersion})
 	for _, s := range v.subscribers.all() {
-		put(sw, subscriber, s)
+		sw.put(subscriber, s)
 	}
-	put(sw, codeCount, new(uint64(v.incarnations.len())))
+	sw.put(codeCount, new(uint64(v.incarnations.len())))
 	for node, i := range v.incarnations.all() {
-		put(sw, codeIncarnation, &incarnationRecord{node, i})
+		sw.put(codeIncarnation, &incarnationRecord{node, i})
 	}
 	if v.format > 0 {
 		v.persistExtras(sw)
@@ -77,16 +77,16 @@ func (v *View) Persist(w io.Writer) error {
 }
 
 func (v *View) persistExtras(sw *snapshotWriter) {
-	put(sw, codeExtras, &extras{v.format, uint64(v.leases.len()), uint64(v.locks.len())})
+	sw.put(codeExtras, &extras{v.format, uint64(v.leases.len()), uint64(v.locks.len())})
 	for _, l := range v.leases.all() {
-		put(sw, codeLease, l)
+		sw.put(codeLease, l)
 	}
 	for _, l := range v.locks.all() {
-		put(sw, codeLock, l)
+		sw.put(codeLock, l)
 	}
-	put(sw, codeHistory, &historyRecord{v.history.floor, uint64(len(v.history.changes))})
+	sw.put(codeHistory, &historyRecord{v.history.floor, uint64(len(v.history.changes))})
 	for i := range v.history.changes {
-		put(sw, codeChange, &v.history.changes[i])
+		sw.put(codeChange, &v.history.changes[i])
 	}
 }
 
@@ -111,7 +111,7 @@ func (sw *snapshotWriter) flush() {
 }
 
 // put writes one record.
-func put[T any](sw *snapshotWriter, code func(coder, *T), record *T) {
+func (sw *snapshotWriter) put[T any](code func(coder, *T), record *T) {
 	if sw.err != nil {
 		return
 	}
@@ -135,27 +135,27 @@ func (sw *snapshotWriter) finish() error {
 }
 
 func (v *View) persistDocuments(sw *snapshotWriter) {
-	put(sw, codeCount, new(uint64(v.documents.len())))
+	sw.put(codeCount, new(uint64(v.documents.len())))
 	for _, d := range v.documents.all() {
-		put(sw, codeDocument, d)
+		sw.put(codeDocument, d)
 	}
 }
 
 func (v *View) persistTopics(sw *snapshotWriter, cursor func(coder, *Cursor)) {
-	put(sw, codeTopicsHead, &topicsHead{uint64(v.topics.len()), uint64(v.eventIDs.latest.len() + v.eventIDs.olderCount), v.eventIDs.last, uint64(v.full.len())})
+	sw.put(codeTopicsHead, &topicsHead{uint64(v.topics.len()), uint64(v.eventIDs.latest.len() + v.eventIDs.olderCount), v.eventIDs.last, uint64(v.full.len())})
 	for _, t := range v.topics.all() {
-		put(sw, codeTopic, &topicRecord{*t, uint64(t.segments.len()), uint64(t.cursors.len())})
+		sw.put(codeTopic, &topicRecord{*t, uint64(t.segments.len()), uint64(t.cursors.len())})
 		for _, s := range t.segments.all() {
-			put(sw, codeSegment, s)
+			sw.put(codeSegment, s)
 		}
 		for _, c := range t.cursors.all() {
-			put(sw, cursor, c)
+			sw.put(cursor, c)
 		}
 	}
 	for id := range v.eventIDs.all() {
-		put(sw, codeEventID, &id)
+		sw.put(codeEventID, &id)
 	}
 	for id := range v.full.all() {
-		put(sw, codeID, &id)
+		sw.put(codeID, &id)
 	}
 }

@@ -280,14 +280,12 @@ func TestObjects(t *testing.T) {
 		if n := all.count(); n != maxObjects || all.isOpen("idle 999") || !all.isOpen("idle 1999") || !all.isOpen("used") {
 			t.Errorf("%d objects are open, want the %d that were used last", n, maxObjects)
 		}
-		time.Sleep(2 * idleTimeout)
-		synctest.Wait()
+		synctest.Sleep(2 * idleTimeout)
 		if n := all.count(); n != 1 {
 			t.Errorf("%d objects are open after a while, want the one in use", n)
 		}
 		all.leave(used)
-		time.Sleep(2 * idleTimeout)
-		synctest.Wait()
+		synctest.Sleep(2 * idleTimeout)
 		if n := all.count(); n != 0 {
 			t.Errorf("%d objects are open, want none", n)
 		}

@@ -70,8 +70,7 @@ func TestLeasesAreRenewedTogether(t *testing.T) {
 		a := leaseOf(t, r, "a", 30*time.Second)
 		time.Sleep(time.Second)
 		b := leaseOf(t, r, "b", 9*time.Second)
-		time.Sleep(9500 * time.Millisecond)
-		synctest.Wait()
+		synctest.Sleep(9500 * time.Millisecond)
 		if want := []string{"a b", "a b", "a b"}; isLost(a) || isLost(b) || !slices.Equal(server.renewals, want) {
 			t.Errorf("after 10.5 s: got renewals %q, want %q", server.renewals, want)
 		}

@@ -43,8 +43,7 @@ func TestSaverLeavesBackupsOfOthersAlone(t *testing.T) {
 		if got := names(t, s.Dir); len(got) != len(strangers)+1 {
 			t.Fatalf("got %v, want %v and a backup that was saved at once", got, strangers)
 		}
-		time.Sleep(5 * time.Hour)
-		synctest.Wait()
+		synctest.Sleep(5 * time.Hour)
 		if got := names(t, s.Dir); len(got) != len(strangers)+1 {
 			t.Errorf("got %v, want %v and one backup", got, strangers)
 		}
@@ -61,8 +60,7 @@ func TestSaverLeavesBackupsOfOthersAlone(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		time.Sleep(othersPause)
-		synctest.Wait()
+		synctest.Sleep(othersPause)
 		if got := s.Others(); len(got) != 0 {
 			t.Errorf("others after their removal: got %+v", got)
 		}

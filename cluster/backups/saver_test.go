@@ -227,8 +227,7 @@ func TestSaverWithNamesFromTheFuture(t *testing.T) {
 		if got := names(t, s.Dir); s.Latest() != 0 || !slices.Equal(got, future) {
 			t.Errorf("before the first backup: got %v, the newest at %d", got, s.Latest())
 		}
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		synctest.Sleep(time.Minute)
 		want := []string{"pyro-20000101T000100Z.backup", future[1]}
 		if got := names(t, s.Dir); s.Latest() != time.Now().Unix() || !slices.Equal(got, want) {
 			t.Errorf("got %v, the newest at %d, want %v", got, s.Latest(), want)

@@ -555,7 +555,7 @@ func TestTokens(t *testing.T) {
 			check(fmt.Sprint("cut at ", i), first[:i], no)
 		}
 		check("longer", token(joe)+"00", no)
-		body, signature := cutLast(token(joe))
+		body, signature, _ := strings.CutLast(token(joe), ":")
 		check("capitals", body+":"+strings.ToUpper(signature), no)
 		check("None", nil, no)
 		check("dict without", map[string]any{"secret": token(joe)}, no)

@@ -119,7 +119,7 @@ type secrets struct {
 // nil if no key matches.
 func (s *secrets) keyFor(token, audience string) map[string][]byte {
 	name := SecretName(token)
-	signed, signature := cutLast(token)
+	signed, signature, _ := strings.CutLast(token, ":")
 	for _, key := range s.keys[name] {
 		if len(token) <= maxToken && hmac.Equal([]byte(signature), sign(key, withAudience(signed, audience))) {
 			return map[string][]byte{name: key}

@@ -117,7 +117,7 @@ func (t *Tokens) check(ctx context.Context, handshake any, keys map[string][]byt
 	if !ok || len(token) > maxToken {
 		return denied("no token")
 	}
-	signed, signature := cutLast(token)
+	signed, signature, _ := strings.CutLast(token, ":")
 	parts := strings.Split(signed, ":")
 	if len(parts) != 4 || parts[0] != tokenVersion {
 		return denied("not a token")
@@ -168,13 +168,4 @@ func (t *Tokens) use(signed string, now time.Time) error {
 	}
 	t.used[signed] = struct{}{}
 	return nil
-}
-
-// cutLast cuts around the last colon.
-func cutLast(s string) (before, after string) {
-	i := strings.LastIndexByte(s, ':')
-	if i < 0 {
-		return s, ""
-	}
-	return s[:i], s[i+1:]
 }

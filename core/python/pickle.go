@@ -835,8 +835,8 @@ func pickleObject(w *writer, d Dict) {
 
 // writePickledState writes an object that is made without its constructor.
 func writePickledState(w *writer, class string, state any) {
-	dot := strings.LastIndexByte(class, '.')
-	pickleGlobalName(w, class[:dot], class[dot+1:])
+	module, name, _ := strings.CutLast(class, ".")
+	pickleGlobalName(w, module, name)
 	w.buf = append(w.buf, pickleEmptyTuple, pickleNewObject)
 	w.depth++
 	w.value(state)

@@ -31,10 +31,8 @@ type Guard interface {
 
 // identityOf returns the name in what [Guard].Who has returned, which may end with "@" and a host.
 func identityOf(who string) string {
-	if at := strings.LastIndexByte(who, '@'); at >= 0 {
-		return who[:at]
-	}
-	return who
+	identity, _, _ := strings.CutLast(who, "@")
+	return identity
 }
 
 // The actions that a [Guard] is asked about.

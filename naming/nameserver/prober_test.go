@@ -285,8 +285,7 @@ func (b *proberBench) start(t *testing.T) (advance func(time.Duration)) {
 	go func() { defer close(stopped); b.Run(ctx) }()
 	t.Cleanup(func() { cancel(); <-stopped })
 	return func(d time.Duration) {
-		time.Sleep(d)
-		synctest.Wait()
+		synctest.Sleep(d)
 	}
 }
 

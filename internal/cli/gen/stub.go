@@ -288,8 +288,8 @@ var hintNames = regexp.MustCompile(`[A-Za-z][A-Za-z0-9.]*`)
 // expand imports what a hint of knownHints needs.
 func (w *stubWriter) expand(hint string) string {
 	return hintNames.ReplaceAllStringFunc(hint, func(name string) string {
-		if i := strings.LastIndexByte(name, '.'); i >= 0 {
-			w.imports[name[:i]] = true
+		if module, _, ok := strings.CutLast(name, "."); ok {
+			w.imports[module] = true
 			return name
 		}
 		if name == "Any" {

@@ -42,11 +42,10 @@ func Parse(s string) (Spec, error) {
 }
 
 func parseSpec(s string) (Spec, error) {
-	last := strings.LastIndex(s, "@") // a member id may contain "@" too
-	if last < 0 {
+	aim, times, ok := strings.CutLast(s, "@") // a member id may contain "@" too
+	if !ok {
 		return Spec{}, errors.New("no time: write " + form)
 	}
-	aim, times := s[:last], s[last+1:]
 	kind, target, _ := strings.Cut(aim, ":")
 	spec := Spec{Kind: Kind(kind), Target: target}
 	if spec.Kind == Slow {

@@ -50,10 +50,7 @@ func (f Fault) over() float64 { return max(f.injected(), f.Healed) }
 
 // phaseLabel returns the fault as the names of phases have it, such as "kill:bank #2".
 func (f Fault) phaseLabel() string {
-	label := f.Spec
-	if at := strings.LastIndex(label, "@"); at >= 0 {
-		label = label[:at]
-	}
+	label, _, _ := strings.CutLast(f.Spec, "@")
 	if f.Round > 1 {
 		label += fmt.Sprintf(" #%d", f.Round)
 	}

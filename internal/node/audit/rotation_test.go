@@ -114,8 +114,7 @@ func TestRestartAfterRotation(t *testing.T) {
 func TestCrashOfIdleNodeAfterRotation(t *testing.T) {
 	forEachRotation(t, func(t *testing.T, l *Log, path string) {
 		defer closeLog(t, l)
-		time.Sleep(3 * flushEvery)
-		synctest.Wait()
+		synctest.Sleep(3 * flushEvery)
 		if err := os.WriteFile(path+".crashed", read(t, path), 0o600); err != nil {
 			t.Fatal(err)
 		}
