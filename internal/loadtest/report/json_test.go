@@ -92,7 +92,7 @@ func TestReadRefuses(t *testing.T) {
 		"a number":            {`{"schema":1}`, "report: there is no schema: "},
 		"another schema":      {`{"schema":"pyro-cluster/loadtest/2","phases":1}`, `report: schema is "pyro-cluster/loadtest/2", want "` + Schema},
 		"a line in a schema":  {`{"schema":"a\nb"}`, `report: schema is "a\nb", want`},
-		"wrong type":          {head + `"phases":[{"name":1}]}`, "report: phases.name is a number, which does not fit"},
+		"wrong type":          {head + `"phases":[{"name":1}]}`, "report: phases.0.name is a number, which does not fit"},
 		"negative count":      {head + `"total":{"good":-1}}`, "report: total.good is -1, want a number from 0"},
 		"negative errors":     {head + `"total":{"errors":{"a\nb":-1}}}`, `report: total.errors["a\nb"] is -1, want`},
 		"too large":           {head + `"total":{"rate":1e300}}`, "report: total.rate is 1e+300, want"},
