@@ -111,6 +111,7 @@ var replicaEffects = []effect{
 	{line: "replicate load ledger $DIR/state --backup $DIR/replaced", changes: ledgerLog},
 	{line: "replicate resume ledger", mayChange: ledgerLog},
 	{line: "replicate skip ledger", mayChange: ledgerLog, code: env.ExitFailed},
+	{line: "replicate rewrite ledger", mayChange: ledgerLog, code: env.ExitFailed, says: "no tables"},
 	{line: "replicate end ledger", changes: ledgerLog + ", topic $replicated.ledger"},
 }
 
