@@ -1,13 +1,15 @@
 // An agent in C.  It hops between the hosts site.0 to site.4, and tells the object "ledger" of each hop, until it has
 // made as many as its state says at the beginning.
 //
-//	clang --target=wasm32-wasi -Os -s -o hopper.wasm hopper.c      (Debian: clang lld wasi-libc libclang-rt-dev-wasm32)
+//	clang-22 -std=gnu23 --target=wasm32-wasi -Os -s -o hopper.wasm hopper.c
+//
+// On Debian that needs the packages clang-22, lld-22, wasi-libc and libclang-rt-22-dev-wasm32.
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "agent.h"
 
-enum { SITES = 5 };
+constexpr int SITES = 5;
 
 // read_answer takes an answer, which has the length that a function has returned.
 static char *read_answer(int32_t length) {
@@ -30,7 +32,7 @@ static void field(const char *json, const char *name, char *to, size_t size) {
 	snprintf(to, size, "%.*s", (int)strcspn(at, "\",}"), at);
 }
 
-int main(void) {
+int main() {
 	char id[128], fence[32], args[256], state[64], site[16];
 	char *about = read_answer(agent_about());
 	field(about, "id", id, sizeof id);
