@@ -1,18 +1,14 @@
 #!/bin/sh
 # Puts Pyrolite, a Java library for Pyro, into .cache/java.  Does nothing if it is there and up to date.
-# It needs a JDK and Maven.
+# It needs JDK 25 and Maven 3.10, which the pom checks.
 set -eu
 cd "$(dirname "$0")/.."
-missing=
-javac -version >/dev/null 2>&1 || missing="default-jdk-headless"
 want=$(cksum <internal/e2e/pyrolite/pom.xml)
-have=$(cat .cache/java/made-from 2>/dev/null || true)
-[ "$have" = "$want" ] || mvn -v >/dev/null 2>&1 || missing="$missing maven"
-if [ -n "$missing" ]; then
-    # shellcheck disable=SC2086
-    scripts/need-packages.sh $missing
+[ "$(cat .cache/java/made-from 2>/dev/null)" = "$want" ] && exit 0
+if ! command -v mvn >/dev/null 2>&1; then
+    echo "java.sh: put JDK 25 and Maven 3.10, or newer, on the PATH" >&2
+    exit 1
 fi
-[ "$have" = "$want" ] && exit 0
 rm -rf .cache/java
-mvn -q -B -Dstyle.color=never -f internal/e2e/pyrolite/pom.xml dependency:copy-dependencies -DoutputDirectory="$PWD/.cache/java"
+mvn -q -B -Dstyle.color=never -f internal/e2e/pyrolite/pom.xml validate dependency:copy-dependencies -DoutputDirectory="$PWD/.cache/java"
 echo "$want" >.cache/java/made-from

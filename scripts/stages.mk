@@ -233,7 +233,7 @@ test-examples: build venv ## Pyro5's own examples with our name server, with ser
 	scripts/in-memory.sh bin/pyro5examples -python $(PCLUSTER_PYTHON) -route $(EXAMPLES)
 
 .PHONY: test-java
-test-java: ## a Java program with Pyrolite, needs a JDK and Maven
+test-java: ## a Java program with Pyrolite, needs JDK 25 and Maven 3.10
 	@scripts/java.sh
 	scripts/in-memory.sh go test -tags java -count=1 -timeout 5m ./internal/e2e/pyrolite
 

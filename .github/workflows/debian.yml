@@ -39,6 +39,19 @@ jobs:
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
+      # Debian's JDK and Maven are too old for "make test-java".
+      - uses: actions/setup-java@v5
+        if: contains(inputs.command, 'before-release')
+        with:
+          distribution: temurin
+          java-version: "25"
+      - name: Install Maven
+        if: contains(inputs.command, 'before-release')
+        env:
+          VERSION: 3.10.3
+        run: |
+          curl -fsSL "https://repo.maven.apache.org/maven2/org/apache/maven/apache-maven/$VERSION/apache-maven-$VERSION-bin.tar.gz" | tar -xz -C /opt
+          echo "/opt/apache-maven-$VERSION/bin" >>"$GITHUB_PATH"
       - run: scripts/prepare-debian.sh
       - run: ${{ inputs.command }}
       - name: Keep what a failure has left

@@ -1,7 +1,4 @@
-import java.io.IOException;
-import java.math.BigDecimal;
-import java.math.BigInteger;
-import java.util.*;
+import module java.base;
 import net.razorvine.pyro.*;
 import net.razorvine.pyro.serializer.SerpentSerializer;
 import net.razorvine.serpent.ComplexNumber;
@@ -17,7 +14,7 @@ public class Client {
     static PyroProxy object;
     static int count;
 
-    public static void main(String[] args) throws Exception {
+    static void main(String[] args) throws Exception {
         names = NameServerProxy.locateNS(args[0], Integer.parseInt(args[1]));
         object = new PyroProxy(names.lookup("example.java"));
         nameServer();
@@ -27,7 +24,7 @@ public class Client {
         exceptions();
         object.close();
         names.close();
-        System.out.println("done\t" + count);
+        IO.println("done\t" + count);
     }
 
     static void nameServer() {
@@ -242,9 +239,9 @@ public class Client {
         count++;
         try {
             body.run();
-            System.out.println("ok\t" + name);
+            IO.println("ok\t" + name);
         } catch (Throwable e) {
-            System.out.println("FAILED\t" + name + "\t" + e.toString().replaceAll("\\s+", " "));
+            IO.println("FAILED\t" + name + "\t" + e.toString().replaceAll("\\s+", " "));
         }
     }
 
@@ -268,16 +265,13 @@ public class Client {
 
     /** The types in a tuple. */
     static String shape(Object value) {
-        if (!(value instanceof Object[])) return value.getClass().getSimpleName();
-        List<String> parts = new ArrayList<>();
-        for (Object part : (Object[]) value) parts.add(shape(part));
-        return parts.toString();
+        return value instanceof Object[] parts ? Stream.of(parts).map(Client::shape).toList().toString() : value.getClass().getSimpleName();
     }
 
     static String text(Object value) { return value == null ? "null" : value.getClass().getName() + " " + value; }
 
     static Set<Object> strings(Object collection) {
-        return new HashSet<>(collection instanceof Object[] ? Arrays.asList((Object[]) collection) : (Collection<?>) collection);
+        return new HashSet<>(collection instanceof Object[] array ? Arrays.asList(array) : (Collection<?>) collection);
     }
 
     static List<Byte> boxed(byte[] bytes) {

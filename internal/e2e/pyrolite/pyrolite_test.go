@@ -217,7 +217,7 @@ func TestPyrolite(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	java := exec.CommandContext(ctx, "java", "-Dfile.encoding=UTF-8", "-cp", "../../../.cache/java/*", "Client.java", host, port)
+	java := exec.CommandContext(ctx, "java", "--source", "25", "-cp", "../../../.cache/java/*", "Client.java", host, port)
 	java.WaitDelay = 5 * time.Second
 	out, err := java.CombinedOutput()
 	if err != nil {
