@@ -21,6 +21,7 @@ def breakages(old_path, new_path):
         # The "value" of an instance attribute is the source text that __init__ assigns.
         if (breakage.kind, breakage.obj.labels) != (griffe.BreakageKind.ATTRIBUTE_CHANGED_VALUE, {"instance-attribute"})
         and not is_moved_private_base(breakage)
+        and not is_still_generic(breakage)
     ]
 
 
@@ -37,6 +38,15 @@ def is_moved_private_base(breakage):
     [old] = breakage.old_value
     names = {base.canonical_name for base in breakage.obj.bases}
     return old.canonical_path.startswith("pyro_cluster._") and old.canonical_name in names
+
+
+def is_still_generic(breakage):
+    """A class with type parameters derives from Generic without naming it."""
+    return (
+        breakage.kind is griffe.BreakageKind.CLASS_REMOVED_BASE
+        and [base.canonical_path for base in breakage.old_value] == ["typing.Generic"]
+        and bool(breakage.obj.type_parameters)
+    )
 
 
 def test_breaking_changes_are_listed():
