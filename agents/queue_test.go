@@ -82,7 +82,7 @@ func TestLinesOfASigner(t *testing.T) {
 		}{{0, "joe", maxLines + 5, maxLines, 1}, {0, "ann", 3, 3, 0}, {linePeriod - 1, "joe", 3, 0, 0}, {1, "joe", 3, 3, 0}} {
 			time.Sleep(step.after) // within the bubble
 			log.Reset()
-			e := &invocation{leaseTerm: &leaseTerm{Host: host}, hostedAgent: &hostedAgent{record: record{Signer: step.signer}}}
+			e := &invocation{leaseTerm: &leaseTerm{Host: host}, hostedAgent: &hostedAgent{Signer: step.signer}}
 			for range step.lines {
 				e.Log("hello")
 			}

@@ -49,7 +49,7 @@ func (n *Node) Health(ctx context.Context) []Health {
 	v, leader := n.LocalView(), n.watch.current()
 	var all []Health
 	for _, s := range n.members.servers() {
-		h := Health{Member: Member{Voter: s.Suffrage == raft.Voter, Leader: string(s.ID) == leader.ID}}
+		h := Health{Voter: s.Suffrage == raft.Voter, Leader: string(s.ID) == leader.ID}
 		h.Node, _ = v.Node(string(s.ID))
 		h.ID, h.RaftAddress = string(s.ID), string(s.Address)
 		all = append(all, h)

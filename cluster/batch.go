@@ -51,7 +51,7 @@ type pooledProposal struct {
 	proposal
 }
 
-func newPooledProposal() any { return &pooledProposal{proposal: proposal{done: make(chan outcome, 1)}} }
+func newPooledProposal() any { return &pooledProposal{done: make(chan outcome, 1)} }
 
 // free returns d to the pool.  Nobody else may still refer to it.
 func (d *pooledProposal) free(pool *sync.Pool) {

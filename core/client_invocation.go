@@ -175,7 +175,7 @@ func (v *Invocation) appendArguments(dst []byte) (_ []byte, cut int, err error) 
 	case len(v.kwargs) == 0:
 		return append(dst, 0x80), cut, nil
 	}
-	dst, err = python.Msgpack{Options: python.Options{Replacer: v.Args.Replacer}}.AppendValue(dst, map[string]any(v.kwargs))
+	dst, err = python.Msgpack{Replacer: v.Args.Replacer}.AppendValue(dst, map[string]any(v.kwargs))
 	return dst, cut, err
 }
 

@@ -11,7 +11,6 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/limits"
-	"github.com/pyro-cluster/pyro-cluster/core/internal/msgpack"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
@@ -165,7 +164,7 @@ func TestInvokeEveryKind(t *testing.T) {
 			back.Args.Value(v)
 		}
 		back.Args.Join()
-		d := expose.Decoder{Unread: msgpack.Unread{B: back.Args.B, Left: back.Args.N}}
+		d := expose.Decoder{B: back.Args.B, Left: back.Args.N}
 		var got everything
 		got.decode(&d)
 		if len(want.Bytes) == 0 && len(got.Bytes) == 0 {

@@ -103,7 +103,7 @@ func (p *Proxy) initFrom(s python.ProxyState, opts ProxyOptions) {
 		opts.Handshake = s.Handshake
 	}
 	p.init(s.URI, opts)
-	p.known.Store(&members{Metadata: Metadata{Methods: s.Methods, Oneway: s.Oneway, Attrs: s.Attrs}})
+	p.known.Store(&members{Methods: s.Methods, Oneway: s.Oneway, Attrs: s.Attrs})
 }
 
 // UnmarshalPython implements [python.Unmarshaler]: a proxy, a URI or the text of one becomes a new

@@ -126,7 +126,7 @@ func (c *recordingConn) Write(p []byte) (int, error) {
 // caller waits.
 func TestOnewayOrder(t *testing.T) {
 	t.Parallel()
-	conn := &recordingConn{answeringConn: answeringConn{ready: make(chan struct{}, 1)}}
+	conn := &recordingConn{ready: make(chan struct{}, 1)}
 	p := NewProxy(python.URI{Protocol: python.ProtocolObject, Object: "typed", Host: "localhost", Port: 1}, ProxyOptions{
 		Dial: func(context.Context, string, string) (net.Conn, error) { return conn, nil }})
 	defer p.Close()

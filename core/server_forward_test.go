@@ -38,9 +38,9 @@ func TestStrayClientLosesNoReply(t *testing.T) {
 	}
 	var out []byte
 	for _, m := range []wire.Message{
-		{Header: wire.Header{Type: wire.MsgConnect, Serializer: s.ID()}, Payload: hello},
-		{Header: wire.Header{Type: wire.MsgPing, Serializer: s.ID(), Seq: 1}, Payload: []byte("ping")},
-		{Header: wire.Header{Type: wire.MsgInvoke, Serializer: s.ID(), Seq: 2}, Payload: call},
+		{Type: wire.MsgConnect, Serializer: s.ID(), Payload: hello},
+		{Type: wire.MsgPing, Serializer: s.ID(), Seq: 1, Payload: []byte("ping")},
+		{Type: wire.MsgInvoke, Serializer: s.ID(), Seq: 2, Payload: call},
 	} {
 		start := len(out)
 		if out, err = wire.AppendMessage(out, m.Header, nil, m.Payload); err == nil {

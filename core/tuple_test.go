@@ -113,7 +113,7 @@ func TestTuple(t *testing.T) {
 func TestTupleAfterError(t *testing.T) {
 	t.Parallel()
 	broken := errors.New("broken")
-	d := expose.Decoder{Unread: msgpack.Unread{B: []byte{0x92, 1, 2}, Left: 1, Failed: broken}}
+	d := expose.Decoder{B: []byte{0x92, 1, 2}, Left: 1, Failed: broken}
 	if d.Tuple(2); d.Err() != broken || d.Int() != 0 {
 		t.Errorf("got %v, want %v", d.Err(), broken)
 	}

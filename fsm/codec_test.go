@@ -101,12 +101,12 @@ func commandsOfAllKinds() map[string]struct {
 			c.Name, c.Cursor, c.Failures = "t", &Cursor{Name: "c", Created: 5}, []Failure{{Number: 1, Attempts: 2, Delay: 7, Running: true}}
 		}), "019192309a" + h + "a174a1630591950102c207c3"},
 		"bury": {with(KindBury, func(c *Command) {
-			c.Name, c.Cursor, c.Expect = "t", &Cursor{Name: "c", Created: 5, Delivery: Delivery{Dead: "d"}}, 9
+			c.Name, c.Cursor, c.Expect = "t", &Cursor{Name: "c", Created: 5, Dead: "d"}, 9
 			c.Events = []NewEvent{{Key: "k", Data: []byte("d")}}
 			c.Letter = &Letter{ID: "i", Topic: "t", Group: "c", Number: 1, Time: 2, Attempts: 3, Error: "e"}
 		}), "019192319d" + h + "a174a16305a1649193a0a16bc401649197a169a174a163010203a16509"},
 		"requeue": {with(KindRequeue, func(c *Command) {
-			c.Name, c.Cursor = "t", &Cursor{Name: "c", Created: 5, Delivery: Delivery{Dead: "d"}}
+			c.Name, c.Cursor = "t", &Cursor{Name: "c", Created: 5, Dead: "d"}
 			c.Number, c.Requeues = 6, []Requeue{{Letter: 1, Number: 2, Plain: true}}
 		}), "019192329c" + h + "a174a16305a1640691930102c3"},
 		"add topic":     {with(KindAddTopic, func(c *Command) { c.Name = "t" }), "019192339b" + h + "a174000000a0"},

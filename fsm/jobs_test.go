@@ -35,7 +35,7 @@ type jobsModel struct {
 func (m *jobsModel) step(r *rand.Rand) Command {
 	m.now += int64(r.Intn(3))
 	name := []string{"a", "b"}[r.Intn(2)]
-	c := Command{Time: m.now, Name: "t", Cursor: &Cursor{Name: name, Delivery: Delivery{Dead: "d"}}}
+	c := Command{Time: m.now, Name: "t", Cursor: &Cursor{Name: name, Dead: "d"}}
 	pending := m.pending[name]
 	number := 1 + uint64(r.Intn(int(m.last)+1))
 	if numbers := slices.Sorted(maps.Keys(pending)); len(numbers) > 0 && r.Intn(5) > 0 {
@@ -265,7 +265,7 @@ func TestSnapshotOfJobs(t *testing.T) {
 	const golden = "7079726f66736d0c0a99030ca0010000000000039200000291000493080000039201000594020000000d9ba16404000000a001036401000b96010364ce0972025201010e9ba17402000000a00105cc8201010c960105cc82ced44b4e7701010b99a1630306a0a000a090a00291000291000291010594050a00900291040a940101009193a16404010594030802900a940401009193a16404030594050a00900492a164040291010392020202910103920303c18ea915"
 	s := jobsState(t, Limits{})
 	apply(t, s, Command{Kind: KindPutTopic, Name: "d"})
-	group, deadCreated := &Cursor{Name: "c", Delivery: Delivery{Dead: "d"}}, s.View().Revision()
+	group, deadCreated := &Cursor{Name: "c", Dead: "d"}, s.View().Revision()
 	bury := func(number uint64) Command {
 		return Command{Kind: KindBury, Name: "t", Cursor: group, Events: make([]NewEvent, 1), Letter: &Letter{Number: number}}
 	}

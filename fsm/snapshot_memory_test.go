@@ -100,7 +100,7 @@ var growths = map[string]func(i int, v *View) []Command{
 	},
 	"requeued jobs": func(i int, v *View) []Command {
 		number := uint64(i + 1)
-		cursor := &Cursor{Name: "0", Delivery: Delivery{Dead: deadTopic}}
+		cursor := &Cursor{Name: "0", Dead: deadTopic}
 		dead, _ := v.Topic(deadTopic)
 		return []Command{
 			{Kind: KindAppend, Name: "t", Events: make([]NewEvent, 1)},
@@ -118,7 +118,7 @@ func grownState(t *testing.T, round func(i int, v *View) []Command) *State {
 		Command{Kind: KindSetFormat, Format: Format}, Command{Kind: KindGrantLease, Lease: Lease{ID: "l", TTL: time.Hour}},
 		Command{Kind: KindPutTopic, Name: "t"}, Command{Kind: KindPutTopic, Name: deadTopic})
 	for i := range 4 {
-		apply(t, s, Command{Kind: KindPutCursor, Name: "t", Cursor: &Cursor{Name: fmt.Sprint(i), Delivery: Delivery{Dead: deadTopic}}})
+		apply(t, s, Command{Kind: KindPutCursor, Name: "t", Cursor: &Cursor{Name: fmt.Sprint(i), Dead: deadTopic}})
 	}
 	for i := range 1000 {
 		for _, r := range apply(t, s, round(i, s.View())...) {

@@ -38,7 +38,7 @@ func (w *twin) doTopics(c Command) Result {
 	switch c.Kind {
 	case KindPutTopic:
 		if topic == nil {
-			topic = &twinTopic{Topic: Topic{Name: c.Name, Created: w.revision, First: 1}, cursors: map[string]*twinCursor{}}
+			topic = &twinTopic{Name: c.Name, Created: w.revision, First: 1, cursors: map[string]*twinCursor{}}
 			w.topics[c.Name] = topic
 		}
 		topic.Limits, topic.Settings = c.Limits, c.Settings

@@ -3,14 +3,12 @@ package gateway
 import (
 	"maps"
 	"testing"
-
-	"github.com/pyro-cluster/pyro-cluster/core"
 )
 
 // TestOperationIDsAreUnique, as OpenAPI 3.1 requires.  Only those that clash get a suffix.
 func TestOperationIDsAreUnique(t *testing.T) {
 	t.Parallel()
-	d := &description{Metadata: core.Metadata{Methods: []string{"balance", "balance_2", "get_balance", "rate"}, Attrs: []string{"get_rate"}}}
+	d := &description{Methods: []string{"balance", "balance_2", "get_balance", "rate"}, Attrs: []string{"get_rate"}}
 	got := map[string]string{}
 	for path, item := range openAPI("http.bank", d, false)["paths"].(document) {
 		for verb, operation := range item.(document) {

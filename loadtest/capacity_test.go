@@ -142,7 +142,7 @@ func TestEmptyLastPhase(t *testing.T) {
 	for good, want := range map[int64]bool{100: false, 0: true} {
 		r := newRun(&Config{}, nil)
 		r.doubts(&measurement{record: traffic.Record{Phases: []traffic.Phase{
-			{To: 5 * time.Second, Counts: traffic.Counts{Good: good}},
+			{To: 5 * time.Second, Good: good},
 			{From: 5 * time.Second, To: 5001 * time.Millisecond},
 		}}})
 		if r.overloaded != want {

@@ -1,6 +1,7 @@
 package loadtest
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -77,12 +78,7 @@ func (c *Config) interval() time.Duration {
 
 // linkFaults reports whether calls have to go through proxies that can break them.
 func (c *Config) linkFaults() bool {
-	for _, f := range c.faults {
-		if c.isProxied(f) {
-			return true
-		}
-	}
-	return c.proxied
+	return c.proxied || slices.ContainsFunc(c.faults, c.isProxied)
 }
 
 // isProxied reports whether a fault is injected by a proxy.  All network faults are, except a partition for which

@@ -55,7 +55,7 @@ func TestControl(t *testing.T) {
 		s.Target, s.Callers, s.Rate, s.Duration, s.Control = uri.String(), 4, "200", time.Hour, "127.0.0.1:0"
 		s.Interval = 50 * time.Millisecond
 	})
-	n := &steered{notes: notes{t: t}, at: make(chan python.URI, 1), later: make(chan struct{})}
+	n := &steered{t: t, at: make(chan python.URI, 1), later: make(chan struct{})}
 	var rep *report.Report
 	ended := make(chan error, 1)
 	go func() {

@@ -28,7 +28,7 @@ func TestRest(t *testing.T) {
 		{"stuck", time.Hour, time.Second, 0, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			s := &serving{model: model{service: service, failing: test.failing}, rng: rand.New(rand.NewPCG(1, 1)), free: make([]time.Time, 1)}
+			s := &serving{service: service, failing: test.failing, rng: rand.New(rand.NewPCG(1, 1)), free: make([]time.Time, 1)}
 			call := func(context.Context, ledger.ID) error { // the server also runs the calls that time out
 				done, err := s.admit(time.Now())
 				time.Sleep(min(time.Until(done), test.timeout))

@@ -46,7 +46,7 @@ func TestChoiceOfPython(t *testing.T) {
 				t.Fatal(err)
 			}
 
-			c := &Config{Settings: Settings{Script: "load.py", Python: test.flag}, Program: link}
+			c := &Config{Script: "load.py", Python: test.flag, Program: link}
 			err = c.checkPython(t.Context())
 			if test.wantErr != "" {
 				if err == nil || !strings.Contains(err.Error(), test.wantErr) {

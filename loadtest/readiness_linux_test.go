@@ -35,7 +35,7 @@ func newHangingRestart(t *testing.T, name string) hangingRestart {
 	if err := os.WriteFile(lock+"1", nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	h := hangingRestart{testbedInjector: testbedInjector{testbed: w}, healed: make(chan error, 1)}
+	h := hangingRestart{testbed: w, healed: make(chan error, 1)}
 	h.release = func() { os.Remove(lock + "1") }
 	heal := h.inject(t, fault.Kill, name+"1")
 	go func() { h.healed <- heal(t.Context()) }()

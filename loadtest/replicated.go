@@ -18,7 +18,6 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/deadline"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/conductor"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/counter"
-	"github.com/pyro-cluster/pyro-cluster/naming"
 	"github.com/pyro-cluster/pyro-cluster/replica"
 )
 
@@ -35,12 +34,13 @@ type CounterOptions struct {
 // ends.  ready receives the URI once the replica accepts calls.
 func ServeCounter(ctx context.Context, opts CounterOptions, ready func(python.URI)) error {
 	c := &counter.Counter{Padding: strings.Repeat("x", max(opts.PaddingBytes, 0))}
-	return counter.Serve(ctx, c, spawnedGroup, replica.Options{Primary: opts.Primary, ServeOptions: naming.ServeOptions{
+	return counter.Serve(ctx, c, spawnedGroup, replica.Options{
+		Primary: opts.Primary,
 		Nodes:   opts.Nodes,
 		Address: net.JoinHostPort("127.0.0.1", strconv.Itoa(opts.Port)),
 		Daemon:  core.DaemonOptions{Advertise: opts.Advertise},
 		Ready:   func(uris map[string]python.URI) { ready(uris[spawnedGroup]) },
-	}})
+	})
 }
 
 // ServeCounterAs is [ServeCounter] for an external deployment: it serves a replica under any name

@@ -35,7 +35,7 @@ func TestLateGeneratorNeedsNoCallers(t *testing.T) {
 	r := newRun(&Config{}, nil)
 	r.doubts(&measurement{
 		summary: traffic.Summary{Due: 198, Begun: 196, Lag: lag},
-		record:  traffic.Record{Phases: []traffic.Phase{{Counts: traffic.Counts{Good: 198}}}},
+		record:  traffic.Record{Phases: []traffic.Phase{{Good: 198}}},
 	})
 	if text := fmt.Sprint(r.problems); !strings.Contains(text, "idle machine") || strings.Contains(text, "--callers") {
 		t.Errorf("got %s", text)

@@ -444,10 +444,5 @@ func millis(d time.Duration) float64 { return float64(d) / float64(time.Millisec
 
 // needsPython reports whether the run starts a Python process.
 func (c *Config) needsPython() bool {
-	for _, b := range c.Baseline {
-		if b == baselinePyro5 {
-			return true
-		}
-	}
-	return c.hasScript() || c.pythonClients() || (c.spawn != nil && c.spawn.Python > 0)
+	return slices.Contains(c.Baseline, baselinePyro5) || c.hasScript() || c.pythonClients() || (c.spawn != nil && c.spawn.Python > 0)
 }

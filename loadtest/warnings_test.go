@@ -25,7 +25,7 @@ func TestKillsThatHitNoTask(t *testing.T) {
 			Script:     &report.Script{},
 			Target:     report.Target{Kind: test.target},
 			Phases:     []report.Phase{{To: 1}, {To: 2}, {To: 3}, {To: 4}},
-			Intervals:  []report.Interval{{From: 1, To: 1.1, Counts: report.Counts{Good: 1}}},
+			Intervals:  []report.Interval{{From: 1, To: 1.1, Good: 1}},
 			Faults:     []report.Fault{{Spec: test.spec, At: 1.001, TookMS: 200}, {Spec: test.spec, At: 3.001, TookMS: 200}},
 			Stragglers: test.stragglers,
 		}

@@ -17,10 +17,10 @@ func TestViews(t *testing.T) {
 	admins := []*namingtest.Admin{{Self: "1"}, {Self: "2"}, {Self: "3"}}
 	var all []NodeHealth
 	for i, a := range admins {
-		all = append(all, NodeHealth{NodeInfo: NodeInfo{ID: a.Self, PyroAddress: startAdmin(t, a), Role: "voter"}, Alive: true, Applied: uint64(i)})
+		all = append(all, NodeHealth{ID: a.Self, PyroAddress: startAdmin(t, a), Role: "voter", Alive: true, Applied: uint64(i)})
 	}
 	all[1].LogStore = "wal"
-	down := NodeHealth{NodeInfo: NodeInfo{ID: "4", PyroAddress: testport.Address(t), Role: "voter"}, Reason: "nobody listens there"}
+	down := NodeHealth{ID: "4", PyroAddress: testport.Address(t), Role: "voter", Reason: "nobody listens there"}
 	admins[0].HealthList = []NodeHealth{all[0], all[1], down}
 	admins[1].HealthList = []NodeHealth{all[1], all[2]}
 	admins[2].Err = python.ConnectionClosedError.New("no leader")

@@ -47,7 +47,7 @@ func (l *fakeRenewals) renew(_ context.Context, ids []string) ([]string, error) 
 // leaseOf adds a lease to r that was asked for just now.
 func leaseOf(t *testing.T, r *renewer, id string, ttl time.Duration) *Lease {
 	t.Helper()
-	l := &Lease{id: id, ttl: ttl, client: &Client{Coordinator: Coordinator{leases: r}}}
+	l := &Lease{id: id, ttl: ttl, client: &Client{leases: r}}
 	l.life, l.end = context.WithCancelCause(t.Context())
 	if err := r.add(l, r.now()); err != nil {
 		t.Fatal(err)

@@ -6,7 +6,6 @@ import (
 	"log"
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
-	"github.com/pyro-cluster/pyro-cluster/naming"
 	"github.com/pyro-cluster/pyro-cluster/replica"
 )
 
@@ -33,11 +32,11 @@ func (c *Counter) Restore(state []byte) error {
 
 // Three machines run this program.  Callers see one counter.
 func ExampleServe() {
-	err := replica.Serve(context.Background(), "counter", &Counter{}, replica.Options{ServeOptions: naming.ServeOptions{
+	err := replica.Serve(context.Background(), "counter", &Counter{}, replica.Options{
 		Nodes:   []string{"n1:9090", "n2:9090", "n3:9090"},
 		Address: "app1:7000", // this machine, as callers reach it
 		Object:  expose.Options{Contracts: map[string]expose.Contract{"value": expose.ReadOnly}},
-	}})
+	})
 	if err != nil {
 		log.Fatal(err)
 	}

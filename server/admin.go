@@ -97,7 +97,7 @@ func backupOf(ctx context.Context, n *cluster.Node, userEvents bool) (*backups.B
 		return &backups.Backup{View: held.View, Saved: time.Now()}, nil
 	}
 	held.View = held.View.WithoutUserEvents()
-	return &backups.Backup{View: held.View, Saved: time.Now(), Events: held, Info: backups.Info{OnlyStates: true}}, nil
+	return &backups.Backup{View: held.View, Saved: time.Now(), Events: held, OnlyStates: true}, nil
 }
 
 // operator adds the operations that need other parts of the node than Raft.

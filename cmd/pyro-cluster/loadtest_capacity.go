@@ -22,7 +22,7 @@ type capacityFlags struct {
 }
 
 func newLoadtestCapacity(e *env.Env) *cobra.Command {
-	f := &capacityFlags{runFlags: runFlags{Settings: loadtest.Defaults()}}
+	f := &capacityFlags{Settings: loadtest.Defaults()}
 	cmd := &cobra.Command{
 		Use:   "capacity [SCRIPT.py] [TARGET]",
 		Short: "Find the highest rate that meets an SLO, with and without faults",

@@ -148,7 +148,8 @@ func (f *serveFlags) serve(cmd *cobra.Command, nodes []string) error {
 
 // serveCounter is [servant.Serve] for the replicated counter.
 func (f *serveFlags) serveCounter(ctx context.Context, o servant.Options, ready func(python.URI)) error {
-	return loadtest.ServeCounterAs(ctx, o.Group, replica.Options{Primary: f.mode == "primary", ServeOptions: naming.ServeOptions{
+	return loadtest.ServeCounterAs(ctx, o.Group, replica.Options{
+		Primary: f.mode == "primary",
 		Address: join(o.Host, o.Port),
 		Daemon:  core.DaemonOptions{Advertise: o.Advertise, TLS: o.TLS},
 		Object:  expose.Options{Intercept: o.Intercept},
@@ -156,5 +157,5 @@ func (f *serveFlags) serveCounter(ctx context.Context, o servant.Options, ready 
 		Nodes:   o.Nodes,
 		Client:  naming.ClientOptions{Proxy: o.Names},
 		Ready:   func(uris map[string]python.URI) { ready(uris[o.Group]) },
-	}})
+	})
 }

@@ -228,7 +228,7 @@ func purgeEverything(s *site) {
 	s.must("events", "create", "logs")
 	s.must("events", "pub", "logs", strings.Repeat("x", diskBytes/eventScale))
 	s.awaitAdvice()
-	for _, topic := range strings.Fields(s.must("events", "topics")) {
+	for topic := range strings.FieldsSeq(s.must("events", "topics")) {
 		if strings.HasPrefix(topic, "replica.") {
 			s.tryAdvice(topic, "--before", "0s")
 		}

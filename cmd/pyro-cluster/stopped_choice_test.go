@@ -18,8 +18,8 @@ func TestRecoverMindsEventsThatAFullNodeLacks(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	full := &cluster.Stopped{Dir: "full", Identity: cluster.Identity{Node: "full"}, View: state.View(), Last: 9, BadSegments: 2}
-	other := &cluster.Stopped{Dir: "other", Identity: cluster.Identity{Node: "other"}, View: state.View(), Last: 9}
+	full := &cluster.Stopped{Dir: "full", Node: "full", View: state.View(), Last: 9, BadSegments: 2}
+	other := &cluster.Stopped{Dir: "other", Node: "other", View: state.View(), Last: 9}
 
 	if got, err := chooseDirectory([]*cluster.Stopped{full, other}); got != other || err != nil {
 		t.Errorf("equal logs: got %+v, %v, want the one with all events", got, err)

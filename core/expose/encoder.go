@@ -128,7 +128,7 @@ func (e *Encoder) value(v any) {
 		return
 	}
 	var err error
-	e.B, err = python.Msgpack{Options: python.Options{Replacer: e.Replacer}}.AppendValue(e.B, v)
+	e.B, err = python.Msgpack{Replacer: e.Replacer}.AppendValue(e.B, v)
 	if err != nil && e.Failed == nil {
 		e.Failed = err
 	}

@@ -294,8 +294,8 @@ var plumbing = []reflect.Type{
 func notForCallers(t reflect.Type, fromFactory bool) map[string]bool {
 	unasked := make(map[string]bool)
 	add := func(t reflect.Type) {
-		for i := range t.NumMethod() {
-			unasked[t.Method(i).Name] = true
+		for method := range t.Methods() {
+			unasked[method.Name] = true
 		}
 	}
 	for _, i := range plumbing {
@@ -313,8 +313,7 @@ func notForCallers(t reflect.Type, fromFactory bool) map[string]bool {
 			return
 		}
 		seen[t] = true
-		for i := range t.NumField() {
-			f := t.Field(i)
+		for f := range t.Fields() {
 			base := withoutPointers(f.Type)
 			switch {
 			case !f.Anonymous:

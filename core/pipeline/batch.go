@@ -22,7 +22,7 @@ func NewBatch(calls ...python.Request) (*Request, error) {
 	if err != nil {
 		return nil, fmt.Errorf("pipeline: batch: %w", err)
 	}
-	m := wire.Message{Header: wire.Header{Type: wire.MsgInvoke, Serializer: s.ID(), Flags: wire.FlagBatch}, Payload: payload}
+	m := wire.Message{Type: wire.MsgInvoke, Serializer: s.ID(), Flags: wire.FlagBatch, Payload: payload}
 	r, err := relay.Read(m, s, time.Time{})
 	return &Request{relay: r}, err
 }

@@ -50,7 +50,7 @@ func encode(s python.Serializer, call python.Request) (*Request, error) {
 	if err != nil {
 		return nil, fmt.Errorf("pipeline: arguments of %s: %w", call.Method, err)
 	}
-	m := wire.Message{Header: wire.Header{Type: wire.MsgInvoke, Serializer: s.ID()}, Payload: payload}
+	m := wire.Message{Type: wire.MsgInvoke, Serializer: s.ID(), Payload: payload}
 	r, err := relay.Read(m, s, time.Time{})
 	return &Request{relay: r}, err
 }

@@ -147,7 +147,7 @@ func (b bus) callSubscribe(ctx context.Context, args []any) (any, error) {
 	if info := core.CallInfoFrom(ctx); info != nil && sub.Serializer == "" {
 		sub.Serializer = info.Serializer
 	}
-	return nil, b.ensure(ctx, cursorID{name, busPrefix + sub.URI}, deliverySettings{Delivery: fsm.Delivery{Callback: sub.URI, Serializer: sub.Serializer}})
+	return nil, b.ensure(ctx, cursorID{name, busPrefix + sub.URI}, deliverySettings{Callback: sub.URI, Serializer: sub.Serializer})
 }
 
 func (b bus) callUnsubscribe(ctx context.Context, args []any) (any, error) {

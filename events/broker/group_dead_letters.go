@@ -51,7 +51,7 @@ func (cs *cursors) bury(ctx context.Context, id cursorID, x *fsm.Cursor, d *deat
 	buried, err := cs.commitLetter(ctx, id, x, d)
 	if err == nil {
 		cs.counters.dead.Add(uint64(buried))
-		cs.count(id, outcomes.Update{Counts: outcomes.Counts{Dead: float64(buried)}})
+		cs.count(id, outcomes.Update{Dead: float64(buried)})
 	}
 	if err != nil || buried > 0 {
 		cs.log.Warn("events: an event has exhausted its delivery attempts", "topic", id.topic, "subscription", id.name, "event", d.Number, "moved to", x.Dead, "error", err)
@@ -79,7 +79,7 @@ func (cs *cursors) commitLetter(ctx context.Context, id cursorID, x *fsm.Cursor,
 // withDeadTopic returns the cursor by which a command identifies a subscription and its dead-letter
 // topic.
 func withDeadTopic(x *fsm.Cursor, dead string) *fsm.Cursor {
-	return &fsm.Cursor{Name: x.Name, Created: x.Created, Delivery: fsm.Delivery{Dead: dead}}
+	return &fsm.Cursor{Name: x.Name, Created: x.Created, Dead: dead}
 }
 
 // callReject makes dead letters of events at once. Like a retry, it works at any node.

@@ -155,7 +155,7 @@ func TestRequeueInPages(t *testing.T) {
 		w, other := j.join("x", shared), j.join("y", shared)
 		j.must(other.reject(other.get(1, 1, 0), "e"))
 		for offset := range uint64(count) {
-			j.must(w.reject(wireJob{Event: fsm.Event{Number: offset + 1}, attempt: 1}, "e"))
+			j.must(w.reject(wireJob{Number: offset + 1, attempt: 1}, "e"))
 		}
 		var r requeueReply
 		j.must(j.call("requeue_events", &r, "t", "x"))
@@ -200,7 +200,7 @@ func TestRequeueBehindTheLeader(t *testing.T) {
 		w := j.join("x", map[string]any{"tries": 1})
 		w.get(1, 1, 0)
 		dead, _ := j.state.LocalView().Topic("dead.t.x")
-		group := &fsm.Cursor{Name: "x", Delivery: fsm.Delivery{Dead: dead.Name}}
+		group := &fsm.Cursor{Name: "x", Dead: dead.Name}
 		j.apply(fsm.Command{Kind: fsm.KindBury, Name: "t", Cursor: group, Events: make([]fsm.NewEvent, 1), Letter: &fsm.Letter{Number: 1}})
 		j.apply(fsm.Command{Kind: fsm.KindRequeue, Name: "t", Cursor: group, Number: dead.Created, Requeues: []fsm.Requeue{{Letter: 1, Number: 1}}})
 		w.get(1, 1, 0)

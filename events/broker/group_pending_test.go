@@ -165,7 +165,7 @@ func TestRetainFromAnAwaitedSession(t *testing.T) {
 	t.Parallel()
 	now := time.Now()
 	h := pendingSet{first: 1, last: 1}
-	unknown, returned := new(member), &member{memberOptions: memberOptions{ackWait: time.Minute}}
+	unknown, returned := new(member), &member{ackWait: time.Minute}
 	x := h.claim(1, unknown, now, now.Add(time.Minute))
 	x.attempts, x.received = 2, true
 	job := protocol.Hold{Offset: 1, Attempt: 2, Left: time.Minute}

@@ -118,7 +118,7 @@ func TestProblemUnreachable(t *testing.T) {
 		}
 		mustCreate(t, c, "t", events.TopicOptions{})
 		// As a node of an earlier release subscribes it.
-		if _, err := s.Apply(t.Context(), fsm.Command{Kind: fsm.KindPutCursor, Name: "t", Cursor: &fsm.Cursor{Name: "x", Delivery: fsm.Delivery{Callback: calleeURI("a")}}}); err != nil {
+		if _, err := s.Apply(t.Context(), fsm.Command{Kind: fsm.KindPutCursor, Name: "t", Cursor: &fsm.Cursor{Name: "x", Callback: calleeURI("a")}}); err != nil {
 			t.Fatal(err)
 		}
 		subscribeCallback(t, net, "b")

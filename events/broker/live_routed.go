@@ -33,7 +33,7 @@ func newRouted(e protocol.Event) *routed {
 
 // newRun copies events of one topic and serializer into a run. The caller must call numbered.
 func newRun(topic string, events []protocol.Submission) *routed {
-	r := &routed{Event: protocol.Event{Topic: topic, Serializer: events[0].Serializer}, folded: foldTopic(topic), count: len(events)}
+	r := &routed{Topic: topic, Serializer: events[0].Serializer, folded: foldTopic(topic), count: len(events)}
 	size := r.headBytes()
 	for i := range events {
 		size += binary.MaxVarintLen32 + len(events[i].Payload)

@@ -93,7 +93,7 @@ func TestDurableTopic(t *testing.T) {
 			}
 		}
 		got, err := c.TopicStatus(t.Context(), "orders")
-		want := events.TopicStatus{Topic: "orders", TopicOptions: events.TopicOptions{Keep: time.Hour, MaxEvents: 3, Settings: "mine"}, First: 2, Last: 4, Bytes: got.Bytes, Cluster: got.Cluster}
+		want := events.TopicStatus{Topic: "orders", Keep: time.Hour, MaxEvents: 3, Settings: "mine", First: 2, Last: 4, Bytes: got.Bytes, Cluster: got.Cluster}
 		if got.Subscriptions = nil; err != nil || !reflect.DeepEqual(got, want) || got.Bytes < 100 {
 			t.Errorf("got %+v, %v, want %+v", got, err, want)
 		}

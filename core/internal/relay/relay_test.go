@@ -36,7 +36,7 @@ func TestAppend(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
 			s, _ := python.SerializerByName(tt.format)
-			r, err := Read(wire.Message{Header: wire.Header{Type: wire.MsgInvoke, Serializer: s.ID(), Seq: 7}, Payload: []byte(tt.payload)}, s, time.Time{})
+			r, err := Read(wire.Message{Type: wire.MsgInvoke, Serializer: s.ID(), Seq: 7, Payload: []byte(tt.payload)}, s, time.Time{})
 			if err != nil || r.Method() != "deposit" {
 				t.Fatalf("method %q, error %v", r.Method(), err)
 			}
@@ -172,7 +172,7 @@ func TestRewrite(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
 			s, _ := python.SerializerByName(tt.format)
-			r, err := Read(wire.Message{Header: wire.Header{Type: wire.MsgInvoke, Serializer: s.ID(), Flags: tt.flags}, Payload: []byte(tt.payload)}, s, time.Time{})
+			r, err := Read(wire.Message{Type: wire.MsgInvoke, Serializer: s.ID(), Flags: tt.flags, Payload: []byte(tt.payload)}, s, time.Time{})
 			if err != nil {
 				t.Fatal(err)
 			}

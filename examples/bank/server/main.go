@@ -14,7 +14,6 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/naming"
 	"github.com/pyro-cluster/pyro-cluster/replica"
 )
 
@@ -62,10 +61,10 @@ func (b *Bank) Restore(state []byte) error {
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
-	err := replica.Serve(ctx, "bank", &Bank{Accounts: map[string]int{}}, replica.Options{ServeOptions: naming.ServeOptions{
+	err := replica.Serve(ctx, "bank", &Bank{Accounts: map[string]int{}}, replica.Options{
 		Object: expose.Options{Contracts: map[string]expose.Contract{"total": expose.ReadOnly, "names": expose.ReadOnly}},
 		Ready:  func(uris map[string]python.URI) { fmt.Println("serving", uris["bank"]) },
-	}})
+	})
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -12,7 +12,6 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/naming"
 	"github.com/pyro-cluster/pyro-cluster/replica"
 )
 
@@ -74,10 +73,10 @@ func (b *Book) Restore(state []byte) error {
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
-	err := replica.Serve(ctx, "book", &Book{Desks: map[string]Desk{}}, replica.Options{ServeOptions: naming.ServeOptions{
+	err := replica.Serve(ctx, "book", &Book{Desks: map[string]Desk{}}, replica.Options{
 		Object: expose.Options{Contracts: map[string]expose.Contract{"desk": expose.ReadOnly, "total": expose.ReadOnly}},
 		Ready:  func(uris map[string]python.URI) { fmt.Println("serving", uris["book"]) },
-	}})
+	})
 	if err != nil {
 		log.Fatal(err)
 	}

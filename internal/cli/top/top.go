@@ -130,7 +130,7 @@ func (t *top) live(ctx context.Context, l *poller, s *screen) error {
 		for {
 			all, err := l.look(ctx)
 			if err != nil {
-				all = []looked{{server: server{name: "nodes"}, err: err}}
+				all = []looked{{name: "nodes", err: err}}
 			}
 			select {
 			case looks <- all:

@@ -59,7 +59,7 @@ func look(t *testing.T, seconds int, servers ...*fakeServer) []looked {
 			t.Fatal(err)
 		}
 		got.at = time.Unix(int64(seconds), 0)
-		all = append(all, looked{server: server{name: fmt.Sprint("s", i+1), address: s.URL, role: "voter"}, scraped: got})
+		all = append(all, looked{name: fmt.Sprint("s", i+1), address: s.URL, role: "voter", scraped: got})
 	}
 	return all
 }
@@ -219,12 +219,12 @@ evil�[2J  xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx…     1.00      1.00     1.
 func TestClients(t *testing.T) {
 	t.Parallel()
 	at := func(second int64, clients ...naming.ClientInfo) looked {
-		return looked{server: server{address: "n1"}, scraped: &scraped{at: time.Unix(second, 0)}, clients: clients}
+		return looked{address: "n1", scraped: &scraped{at: time.Unix(second, 0)}, clients: clients}
 	}
 	joe := naming.ClientInfo{Name: "joe", Connections: 2, Calls: 100}
 	later := naming.ClientInfo{Name: "joe", Connections: 3, Calls: 300}
-	other := looked{server: server{address: "n2"}, scraped: &scraped{}, clients: []naming.ClientInfo{joe}}
-	refused := looked{server: server{address: "n3"}, err: errors.New("away"), clientsErr: errors.New("joe may not lookup:*")}
+	other := looked{address: "n2", scraped: &scraped{}, clients: []naming.ClientInfo{joe}}
+	refused := looked{address: "n3", err: errors.New("away"), clientsErr: errors.New("joe may not lookup:*")}
 	p := compare([]looked{at(10, joe)}, []looked{at(12, later, naming.ClientInfo{Host: "10.0.0.8", Connections: 1, Calls: 10}), other, refused}, options{})
 	want := []clientRow{{"joe", 5, 100}, {"10.0.0.8", 1, 5}}
 	if !slices.Equal(p.Clients, want) {

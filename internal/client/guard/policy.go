@@ -1,6 +1,7 @@
 package guard
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/glob"
@@ -80,9 +81,7 @@ func (o *objectPolicy) denials(name string, isLocal func() bool) map[string]stri
 		}
 	}
 	for _, r := range slices.Backward(rules) { // the first denial is the one that the nodes name
-		for member, reason := range r.Deny {
-			reasons[member] = reason
-		}
+		maps.Copy(reasons, r.Deny)
 	}
 	return reasons
 }

@@ -192,7 +192,7 @@ func (w *testbed) serveLedger(t testing.TB) (stop func() *ledger) {
 	l, ctx, served := newLedger(), t.Context(), make(chan error, 1)
 	ctx, cancel := context.WithCancel(ctx)
 	go func() {
-		served <- replica.Serve(ctx, "ledger", l, replica.Options{ServeOptions: naming.ServeOptions{Nodes: w.Addresses()}})
+		served <- replica.Serve(ctx, "ledger", l, replica.Options{Nodes: w.Addresses()})
 	}()
 	return func() *ledger {
 		cancel()

@@ -127,7 +127,7 @@ func TestEventsChecker(t *testing.T) {
 	t.Parallel()
 	start := time.Unix(1000, 0)
 	at := func(second int) time.Time { return start.Add(time.Duration(second) * time.Second) }
-	ev := func(from string, n int64) sighting { return sighting{stamp: stamp{From: from, N: n}} }
+	ev := func(from string, n int64) sighting { return sighting{From: from, N: n} }
 	notice := func(lost int64) sighting { return sighting{notice: true, lost: lost} }
 	p := publications{all: map[string][]publication{
 		"a": {{at: at(1)}, {at: at(2)}, {at: at(3), failed: true}, {at: at(4)}},

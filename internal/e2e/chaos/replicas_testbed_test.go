@@ -15,7 +15,6 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/spawn"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e/workload"
-	"github.com/pyro-cluster/pyro-cluster/naming"
 	"github.com/pyro-cluster/pyro-cluster/replica"
 )
 
@@ -41,13 +40,14 @@ func runReplica(ctx context.Context) error {
 	if err := json.Unmarshal([]byte(os.Getenv(replicaOptions)), &chosen); err != nil {
 		return err
 	}
-	opts := replica.Options{SnapshotCalls: chosen.SnapshotCalls, Primary: chosen.Primary, ServeOptions: naming.ServeOptions{
+	opts := replica.Options{
+		SnapshotCalls: chosen.SnapshotCalls, Primary: chosen.Primary,
 		Nodes: strings.Split(os.Getenv(replicaNodes), ","),
 		Object: expose.Options{Contracts: map[string]expose.Contract{
 			"count": expose.ReadOnly, "read": expose.ReadOnly, "balances": expose.ReadOnly, "state": expose.ReadOnly,
 		}},
 		Ready: func(uris map[string]python.URI) { fmt.Println("serving", uris[sharedName]) },
-	}}
+	}
 	return replica.Serve(ctx, sharedName, workload.NewShared(), opts)
 }
 

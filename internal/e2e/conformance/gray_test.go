@@ -17,7 +17,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/spawn"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e/machines"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e/workload"
@@ -107,10 +106,11 @@ func TestGrayFailures(t *testing.T) {
 
 // nodesOn returns nodes that have machines of their own, and are not started yet.
 func nodesOn(t *testing.T, addresses []string) *nodes {
-	return &nodes{serverHost: ownAddress, Cluster: spawn.Cluster{
-		Program: e2e.Program(t), Dir: t.TempDir(), Profile: "default", Flags: []string{"--insecure"},
+	return &nodes{
+		serverHost: ownAddress,
+		Program:    e2e.Program(t), Dir: t.TempDir(), Profile: "default", Flags: []string{"--insecure"},
 		Machines: addresses, Command: machines.Command,
-	}}
+	}
 }
 
 func checkGrayFailure(t *testing.T, w *testbed, sick int, inject func(*testing.T, *testbed, int)) {

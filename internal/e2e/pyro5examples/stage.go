@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -94,8 +95,8 @@ func (s *stage) start(name, program string, args ...string) *actor {
 
 // end ends all programs, the last one first.
 func (s *stage) end() {
-	for i := len(s.actors) - 1; i >= 0; i-- {
-		s.actors[i].kill()
+	for _, v := range slices.Backward(s.actors) {
+		v.kill()
 	}
 }
 

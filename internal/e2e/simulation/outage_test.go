@@ -200,8 +200,8 @@ func (w *testbed) startAllServers() (hosts []string, isSidecarReady func() error
 	for _, ip := range hosts[1:] {
 		w.serve(ip, "standby", counter{}, naming.ServeOptions{TTL: outageTTL, Group: &naming.JoinOptions{Primary: true}})
 	}
-	w.startGoReplicas("replicas", replica.Options{ServeOptions: naming.ServeOptions{TTL: outageTTL}})
-	w.startGoReplicas("replicas-primary", replica.Options{ServeOptions: naming.ServeOptions{TTL: outageTTL}, Primary: true})
+	w.startGoReplicas("replicas", replica.Options{TTL: outageTTL})
+	w.startGoReplicas("replicas-primary", replica.Options{TTL: outageTTL, Primary: true})
 	w.startReplicated(string(conductor.ModePrimary), conductor.ModePrimary)
 	w.startReplicated(string(conductor.ModeActive), conductor.ModeActive)
 

@@ -32,7 +32,7 @@ func (c *Clients) StartLedger() *Ledger {
 
 // Run registers one new name after the other until ctx ends.  Each call needs an id of its own.
 func (l *Ledger) Run(ctx context.Context, t *testing.T, id int, nodes []string) {
-	l.run(ctx, t, &client{Config: Config{Nodes: nodes}, id: id})
+	l.run(ctx, t, &client{Nodes: nodes, id: id})
 }
 
 func (l *Ledger) run(ctx context.Context, t *testing.T, c *client) {

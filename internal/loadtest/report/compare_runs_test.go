@@ -115,7 +115,7 @@ func TestCompareNeedsWholeRuns(t *testing.T) {
 	whole, crashed := stored(""), stored("generator 2: cut short after 4s: shop1 exited\nTraceback")
 	withFault, withSliver, withEmptySliver := stored(""), stored(""), stored("")
 	withFault.Faults = []Fault{{Spec: "rollback:shop@8s", At: 8}}
-	withSliver.Phases = append(withSliver.Phases, Phase{Name: "during pause:a", To: 0.001, Rate: 1000, Counts: Counts{Good: 1}})
+	withSliver.Phases = append(withSliver.Phases, Phase{Name: "during pause:a", To: 0.001, Rate: 1000, Good: 1})
 	withEmptySliver.Phases = append(withEmptySliver.Phases, Phase{Name: "during pause:a", To: 0.001})
 	for name, tt := range map[string]struct {
 		a, b             []*Report

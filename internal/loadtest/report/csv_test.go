@@ -25,11 +25,10 @@ func TestWriteCSVGolden(t *testing.T) {
 	r := &Report{
 		Phases: []Phase{{Name: "before"}, {Name: "during reset:a,b \"c\"\nd"}},
 		Intervals: []Interval{
-			{To: 0.25, Phase: 0, Rate: 1e7, Counts: Counts{
+			{To: 0.25, Phase: 0, Rate: 1e7,
 				Good: 2_500_000, Errors: map[string]int64{"a": 1, "b": 2}, GapMS: 0.5,
-				Latency: Latency{Count: 2_500_000, P50: 0.1, P90: 20, P99: 300.5, P999: 4000, P9999: 5e6, Max: 6e7},
-			}},
-			{From: 0.25, To: 0.5, Phase: 1, Counts: Counts{Errors: map[string]int64{"a": 4}}},
+				Latency: Latency{Count: 2_500_000, P50: 0.1, P90: 20, P99: 300.5, P999: 4000, P9999: 5e6, Max: 6e7}},
+			{From: 0.25, To: 0.5, Phase: 1, Errors: map[string]int64{"a": 4}},
 		},
 	}
 	want := csvHeader +

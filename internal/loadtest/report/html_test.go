@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/json"
+	"maps"
 	"reflect"
 	"regexp"
 	"strings"
@@ -194,9 +195,7 @@ func extremes(t testing.TB) map[string]*Report {
 func TestWriteHTMLNumbers(t *testing.T) {
 	t.Parallel()
 	reports := extremes(t)
-	for name, r := range samples(t) {
-		reports[name] = r
-	}
+	maps.Copy(reports, samples(t))
 	noNumber := regexp.MustCompile(`\b(NaN|Inf|Infinity|undefined|null|%!)`)
 	for name, r := range reports {
 		markup, data, _ := parts(t, html(t, r))
@@ -239,7 +238,7 @@ func TestOneFailure(t *testing.T) {
 	t.Parallel()
 	r := &Report{Phases: []Phase{{Name: "run", To: 100}}, Total: Phase{To: 100}}
 	for i := range 10 {
-		r.Intervals = append(r.Intervals, Interval{From: float64(i) * 10, To: float64(i+1) * 10, Rate: 10_000, Counts: Counts{Good: 100_000}})
+		r.Intervals = append(r.Intervals, Interval{From: float64(i) * 10, To: float64(i+1) * 10, Rate: 10_000, Good: 100_000})
 	}
 	if page := html(t, r); strings.Contains(page, "<h2>Errors</h2>") || strings.Contains(page, `id="failures"`) {
 		t.Error("no call failed, and the page has an empty card")

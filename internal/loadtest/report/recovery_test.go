@@ -61,7 +61,7 @@ func TestRecoveryAfterHealing(t *testing.T) {
 	} {
 		r := &Report{Load: Load{DurationS: 10, SettleS: 2}, Total: Phase{To: 10}, Faults: []Fault{{At: 1, Healed: 4}}}
 		for i, c := range timeline {
-			v := Interval{From: float64(i) / 2, To: float64(i+1) / 2, Counts: Counts{Good: 100}}
+			v := Interval{From: float64(i) / 2, To: float64(i+1) / 2, Good: 100}
 			switch c {
 			case 'e':
 				v.Errors = map[string]int64{"failed": 1}
@@ -110,7 +110,7 @@ func TestRecoveryFromARollout(t *testing.T) {
 		rollout := Fault{Spec: "rollout:bank@1s", At: 1, TookMS: 6000, Healed: -1}
 		r := &Report{Load: Load{DurationS: 10}, Total: Phase{To: 10}, Faults: []Fault{rollout}}
 		for i, c := range timeline {
-			v := Interval{From: float64(i) / 2, To: float64(i+1) / 2, Counts: Counts{Good: 100}}
+			v := Interval{From: float64(i) / 2, To: float64(i+1) / 2, Good: 100}
 			if c == 'e' {
 				v.Errors = map[string]int64{"failed": 1}
 			}

@@ -13,8 +13,6 @@ import (
 	"time"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
-
-	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/ledger"
 )
 
 // write is a directory into which [TestWriteSamples] writes pages for looking at them in a browser.
@@ -147,7 +145,7 @@ func (s simulation) report() *Report {
 	r.Generator = Generator{Due: due, Begun: due, Kept: true, Lag: r.Phases[0].Latency, CPUS: 9.5, CPUFrac: 0.02}
 	r.Generator.Lag.Histogram = ""
 	r.Faults = s.faults
-	r.Ledger = &Ledger{Complete: true, Verdict: ledger.Verdict{Calls: due, Ran: total.good, Unknown: r.Total.Failed(), UnknownRan: r.Total.Failed() / 3}}
+	r.Ledger = &Ledger{Complete: true, Calls: due, Ran: total.good, Unknown: r.Total.Failed(), UnknownRan: r.Total.Failed() / 3}
 	return r
 }
 

@@ -6,25 +6,24 @@ import (
 	"reflect"
 	"strings"
 	"testing"
-
-	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/ledger"
 )
 
 // evaluated is a report with a value for each figure; those of "before" are better than those of
 // "during kill:leader".
 func evaluated() *Report {
 	phase := func(name string, factor float64, failed int64) Phase {
-		return Phase{Name: name, Rate: 5000 / factor, Counts: Counts{
+		return Phase{
+			Name: name, Rate: 5000 / factor,
 			Good: 10_000 - failed, Errors: map[string]int64{"timed out": failed}, GapMS: 1.005 * factor,
 			Latency: Latency{
 				Count: 10_000 - failed, P50: 100 * factor, P90: 200 * factor, P99: 300 * factor, P999: 400 * factor, P9999: 500 * factor, Max: 600 * factor,
 			},
-		}}
+		}
 	}
 	return &Report{
 		Total:  phase("", 1, 7),
 		Phases: []Phase{phase("before", 1, 0), phase("during kill:leader", 4, 5), phase("during pause:a,b", 2, 9)},
-		Ledger: &Ledger{Complete: true, Verdict: ledger.Verdict{Twice: 1, Lost: 2, Phantom: 3}},
+		Ledger: &Ledger{Complete: true, Twice: 1, Lost: 2, Phantom: 3},
 	}
 }
 
@@ -118,7 +117,7 @@ func TestJudgeShareAtItsLimit(t *testing.T) {
 
 func TestJudgeWhatIsNotKnown(t *testing.T) {
 	t.Parallel()
-	failing := Phase{Name: "run 2", Counts: Counts{Errors: map[string]int64{"timed out": 3}}}
+	failing := Phase{Name: "run 2", Errors: map[string]int64{"timed out": 3}}
 	good := evaluated().Phases[0]
 	good.Name = "run 1"
 	for _, c := range []struct {

@@ -88,7 +88,7 @@ func TestRequeueIsRecorded(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit")
 	l, state := open(t, path), fsm.New()
 	state.Observe(l.Changed)
-	group := &fsm.Cursor{Name: "builders", Delivery: fsm.Delivery{Dead: "dead"}}
+	group := &fsm.Cursor{Name: "builders", Dead: "dead"}
 	requeue := fsm.Command{Kind: fsm.KindRequeue, Actor: "ann@h", Name: "reports", Cursor: group, Number: 2, Requeues: []fsm.Requeue{{Letter: 1, Number: 1}}}
 	entry, err := fsm.EncodeEntry([]fsm.Command{
 		{Kind: fsm.KindSetFormat, Format: fsm.Format}, {Kind: fsm.KindPutTopic, Name: "dead"}, {Kind: fsm.KindPutTopic, Name: "reports"},

@@ -101,7 +101,7 @@ func withScrolls(t *testing.T, hosts string, f func(w *scrolls)) {
 		w.client, w.admin = w.proxy("b", "scroll"), w.proxy("b", ObjectID)
 		d := Definition{Get: joinedGet, Set: joinedSet, Mode: ModePrimary}
 		defer w.served.Wait()
-		for _, host := range strings.Fields(hosts) {
+		for host := range strings.FieldsSeq(hosts) {
 			w.restart(host)
 			defer func() { w.byHost[host].daemon.Close() }()
 			d.Members = append(d.Members, "PYRO:scroll@"+host+":1")

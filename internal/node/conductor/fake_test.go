@@ -215,7 +215,7 @@ func inTestbed(t *testing.T, f func(w *testbed)) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := &testbed{
-			T: t, network: network{sim: simnet.NewUnbuffered()}, members: map[string]*server{}, nodes: map[string]*node{},
+			T: t, sim: simnet.NewUnbuffered(), members: map[string]*server{}, nodes: map[string]*node{},
 			state: fsm.New(), events: map[uint64][]fsm.Event{}, changed: make(chan struct{}),
 		}
 		w.state.Store(w.store)

@@ -87,7 +87,7 @@ func withTills(t *testing.T, hosts string, f func(w *tills)) {
 		d := Definition{Get: "get_state", Set: "set_state", Read: []string{"total", "report"}, Mode: ModePrimary}
 		var served sync.WaitGroup
 		defer served.Wait()
-		for _, host := range strings.Fields(hosts) {
+		for host := range strings.FieldsSeq(hosts) {
 			daemon, err := core.NewDaemon(w.listen(host), core.DaemonOptions{})
 			if err != nil {
 				w.Fatal(err)

@@ -54,14 +54,14 @@ func newBuilders(n *consoletest.Node) *builders {
 		MaxAttempts: 3, Ready: 5000, Delayed: 1, DeadLetters: 1, DeadTopic: "dead.reports.builders",
 		Work: &jobview.Work{
 			WorkerCount: 1, Workers: []jobview.Worker{{Name: "web-1, pid 7", Address: "10.0.0.7:4711", Identity: "builder", Connected: time.Hour, Running: 1}},
-			Offsets: []uint64{4}, Running: []jobview.Job{{Offset: 4, Attempt: 2, Worker: "web-1, pid 7", Age: 48 * time.Second, Content: jobview.Content{Message: "march"}}},
+			Offsets: []uint64{4}, Running: []jobview.Job{{Offset: 4, Attempt: 2, Worker: "web-1, pid 7", Age: 48 * time.Second, Message: "march"}},
 		},
 		Waiting: []jobview.Job{
-			{Offset: 5, Attempt: 1, Age: 3 * time.Second, Content: jobview.Content{ID: "r-5", Message: "april"}},
-			{Offset: 6, Attempt: 4, Content: jobview.Content{Message: "june"}},
-			{Offset: 2, Attempt: 3, DueIn: 5 * time.Minute, Content: jobview.Content{Omitted: "900 kB, too large to show"}},
+			{Offset: 5, Attempt: 1, Age: 3 * time.Second, ID: "r-5", Message: "april"},
+			{Offset: 6, Attempt: 4, Message: "june"},
+			{Offset: 2, Attempt: 3, DueIn: 5 * time.Minute, Omitted: "900 kB, too large to show"},
 		},
-		Letters: []jobview.Letter{{LetterID: "7/1", Died: time.Now(), Attempts: 3, Error: traceback, Content: jobview.Content{Message: "may"}}},
+		Letters: []jobview.Letter{{LetterID: "7/1", Died: time.Now(), Attempts: 3, Error: traceback, Message: "may"}},
 	}}
 }
 

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -113,9 +114,7 @@ func (t *tree) children(under, after string) found {
 // with returns the address of the page with other values of one parameter.
 func (t *tree) with(key string, values ...string) string {
 	q := url.Values{}
-	for k, v := range t.query {
-		q[k] = v
-	}
+	maps.Copy(q, t.query)
 	delete(q, "note")
 	delete(q, key)
 	if len(values) > 0 {

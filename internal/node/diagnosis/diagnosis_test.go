@@ -12,7 +12,7 @@ import (
 func TestStatus(t *testing.T) {
 	t.Parallel()
 	well := func(id string) Node {
-		r := Node{NodeHealth: naming.NodeHealth{Alive: true, Ready: true, Leader: "a"}}
+		r := Node{Alive: true, Ready: true, Leader: "a"}
 		r.ID, r.Role, r.Version = id, "voter", "v1"
 		if id == "a" {
 			r.Role = naming.RoleLeader
@@ -86,7 +86,7 @@ func TestStatus(t *testing.T) {
 func TestViewsDiffer(t *testing.T) {
 	t.Parallel()
 	node := func(id, role string, alive bool, leader string, applied uint64) naming.NodeHealth {
-		return naming.NodeHealth{NodeInfo: naming.NodeInfo{ID: id, Role: role, PyroAddress: id}, Alive: alive, Ready: alive && leader != "", Leader: leader, Applied: applied}
+		return naming.NodeHealth{ID: id, Role: role, PyroAddress: id, Alive: alive, Ready: alive && leader != "", Leader: leader, Applied: applied}
 	}
 	// Node 1 is cut off from 2, and still follows 3, which has lost its office to 2.
 	views := []naming.NodeView{

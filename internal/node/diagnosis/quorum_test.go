@@ -11,13 +11,13 @@ import (
 func TestQuorum(t *testing.T) {
 	t.Parallel()
 	up := func(id, leader string) naming.NodeHealth {
-		return naming.NodeHealth{NodeInfo: naming.NodeInfo{ID: id, Role: "voter"}, Alive: true, Ready: leader != "", Leader: leader}
+		return naming.NodeHealth{ID: id, Role: "voter", Alive: true, Ready: leader != "", Leader: leader}
 	}
 	down := func(id, why string) naming.NodeHealth {
-		return naming.NodeHealth{NodeInfo: naming.NodeInfo{ID: id, Role: "voter"}, Reason: why}
+		return naming.NodeHealth{ID: id, Role: "voter", Reason: why}
 	}
 	fresh := func(id string) naming.NodeHealth {
-		return naming.NodeHealth{NodeInfo: naming.NodeInfo{ID: id, Role: "nonvoter"}, Alive: true, Reason: "no leader"}
+		return naming.NodeHealth{ID: id, Role: "nonvoter", Alive: true, Reason: "no leader"}
 	}
 	view := func(nodes ...naming.NodeHealth) naming.NodeView {
 		return naming.NodeView{ID: nodes[0].ID, Nodes: nodes}

@@ -228,7 +228,7 @@ func TestConditions(t *testing.T) {
 			n.pendingEvent()
 			latest.Number = 1
 			n.do(fsm.Command{Kind: fsm.KindFailJobs, Name: "orders", Cursor: &fsm.Cursor{Name: "billing"}, Failures: []fsm.Failure{latest}})
-			u := outcomes.Update{Counts: outcomes.Counts{Succeeded: 100}}
+			u := outcomes.Update{Succeeded: 100}
 			for i := range 10 {
 				u.AddFailure(outcomes.Attempt{Offset: 1, Number: i + 1, Class: "KeyError"})
 			}
@@ -285,7 +285,7 @@ func TestConditions(t *testing.T) {
 			beginsToFail(shop, outcomes.Denial("webshop"))(n)
 			n.opts.Services = func() []memberstats.Verdict { return []memberstats.Verdict{{Object: "shop", IsPartlyCounted: true}} }
 		}, "", 0, ""},
-		"failing jobs":  {beginsToFail(billing, outcomes.Update{Counts: outcomes.Counts{Raised: 1}}), diagnosis.SubscriptionFailing, 10 * time.Second, "billing of topic orders has begun to fail"},
+		"failing jobs":  {beginsToFail(billing, outcomes.Update{Raised: 1}), diagnosis.SubscriptionFailing, 10 * time.Second, "billing of topic orders has begun to fail"},
 		"no worker":     {withWorker(false), diagnosis.SubscriptionUnattended, workerGrace, "billing of topic orders has no worker"},
 		"a busy worker": {withWorker(true), "", 0, ""},
 		"a connection outlasts its certificate's better days": {

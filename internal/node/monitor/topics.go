@@ -29,12 +29,12 @@ const makeRoom = `Free disk space there, or enlarge the disk.  "pyro-cluster eve
 // checkTopics checks that durable topics take events, and that all nodes store them.
 func (c *checker) checkTopics(ctx context.Context, v *fsm.View) {
 	var names []string
-	var shortfalls string
+	var shortfalls strings.Builder
 	for _, node := range v.Nodes() {
 		if v.IsFull(node.ID) {
 			name := diagnosis.TitleIn(v, node.ID)
 			names = append(names, name)
-			shortfalls += c.roomOf(ctx, node.ID).shortfall(name)
+			shortfalls.WriteString(c.roomOf(ctx, node.ID).shortfall(name))
 		}
 	}
 	if len(names) == 0 {
@@ -60,7 +60,7 @@ func (c *checker) checkTopics(ctx context.Context, v *fsm.View) {
 	case full.Kind == diagnosis.TopicsFull && isMinority:
 		full.Do += ".  Writes also go on once the other nodes are running and have caught up"
 	}
-	full.Do = shortfalls + full.Do
+	full.Do = shortfalls.String() + full.Do
 	c.report(full)
 }
 

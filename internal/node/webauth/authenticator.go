@@ -105,7 +105,7 @@ func (a *Authenticator) caller(r *http.Request) (caller, error) {
 	}
 	c, err := a.authenticate(r, secret, given)
 	if errors.Is(err, authn.ErrNoCertificate) || errors.Is(err, authn.ErrNoSecret) {
-		return caller{Caller: acl.Caller{Address: r.RemoteAddr, Stranger: true}}, nil // public routes still answer
+		return caller{Address: r.RemoteAddr, Stranger: true}, nil // public routes still answer
 	}
 	return c, err
 }

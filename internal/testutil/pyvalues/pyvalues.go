@@ -5,6 +5,7 @@ package pyvalues
 import (
 	"encoding/hex"
 	"fmt"
+	"maps"
 	"math"
 	"math/big"
 	"slices"
@@ -74,9 +75,7 @@ func object(v any) string {
 		return fmt.Sprintf("proxy %s %v %s %s", v.URI, methods, Text(v.Handshake), v.Serializer)
 	case *python.Exception:
 		attrs := make(map[string]any)
-		for k, x := range v.Attributes {
-			attrs[k] = x
-		}
+		maps.Copy(attrs, v.Attributes)
 		if v.Traceback != nil {
 			lines := make([]any, len(v.Traceback))
 			for i, line := range v.Traceback {

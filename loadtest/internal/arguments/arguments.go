@@ -127,11 +127,12 @@ func (t template) isMixed(value func(string) any) bool {
 }
 
 func (t template) expand(call uint64, rng *rand.Rand) string {
-	text := t.literals[0]
+	var text strings.Builder
+	text.WriteString(t.literals[0])
 	for i, p := range t.placeholders {
-		text += p(call, rng) + t.literals[i+1]
+		text.WriteString(p(call, rng) + t.literals[i+1])
 	}
-	return text
+	return text.String()
 }
 
 // parsePlaceholder also returns the number of lines, if the placeholder has a file.

@@ -325,7 +325,7 @@ func (r *Recorder) leftoverLocked() bool {
 // addUpLocked sums the shards' spares into the interval that ends at now, and clears them.  It also
 // adds the interval to the tallies of the workloads, the phase and the run.
 func (r *Recorder) addUpLocked(now time.Duration) Interval {
-	in := Interval{From: r.from, To: now, Phase: len(r.phases), PhaseName: r.phaseName, Counts: Counts{Hist: newPacked()}}
+	in := Interval{From: r.from, To: now, Phase: len(r.phases), PhaseName: r.phaseName, Hist: newPacked()}
 	if len(r.works) > 1 {
 		in.Works = make(map[string]Counts)
 	}

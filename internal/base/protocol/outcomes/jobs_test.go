@@ -35,7 +35,7 @@ func TestGroupNeedsNoBetterPast(t *testing.T) {
 				if outcome == 'x' {
 					table.Add(mailers, failureOf(1, 1))
 				} else {
-					table.Add(mailers, Update{Counts: Counts{Succeeded: 1}})
+					table.Add(mailers, Update{Succeeded: 1})
 				}
 			}
 			got := table.Faults()

@@ -71,7 +71,7 @@ func TestFault(t *testing.T) {
 		u, _ := ParseReport([]byte(report), "webshop")
 		return u
 	}
-	succeeded := Update{Counts: Counts{Succeeded: 10}}
+	succeeded := Update{Succeeded: 10}
 	for name, row := range map[string]struct {
 		subject     Subject
 		before, now []Update // in each slot
@@ -79,17 +79,17 @@ func TestFault(t *testing.T) {
 		callers     []string
 	}{
 		"the usual class is not the new one": {
-			shop, []Update{succeeded, {Counts: Counts{Raised: 4}, Classes: Tally{"KeyError": 4}}},
+			shop, []Update{succeeded, {Raised: 4, Classes: Tally{"KeyError": 4}}},
 			[]Update{reported(`{"failed":{"AttributeError":3}}`)}, "AttributeError", []string{"webshop"},
 		},
 		"results are unreadable": {
 			shop, []Update{succeeded}, []Update{succeeded, reported(`{"failed":{"TypeError":10},"unreadable":10}`)}, "TypeError", []string{"webshop"},
 		},
 		"a denial counts once": {
-			shop, []Update{succeeded}, []Update{succeeded, {Counts: Counts{Rejected: 8}}, reported(`{"failed":{"PermissionError":8}}`)}, "", nil,
+			shop, []Update{succeeded}, []Update{succeeded, {Rejected: 8}, reported(`{"failed":{"PermissionError":8}}`)}, "", nil,
 		},
 		"jobs die from the start": {
-			builders, nil, []Update{{Counts: Counts{Raised: 6, Dead: 2}, Classes: Tally{"KeyError": 6}}}, "KeyError", nil,
+			builders, nil, []Update{{Raised: 6, Dead: 2, Classes: Tally{"KeyError": 6}}}, "KeyError", nil,
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {

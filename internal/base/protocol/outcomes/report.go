@@ -44,7 +44,7 @@ func ParseReport(data []byte, caller string) (Update, error) {
 		return Update{}, errors.New("the unreadable results are no part of its failures")
 	}
 	return Update{
-		Counts:          Counts{Reported: failed, Unreadable: r.Unreadable},
+		Reported: failed, Unreadable: r.Unreadable,
 		ReportedClasses: r.Failed,
 		Callers:         callerTally(caller, failed),
 	}, nil
@@ -52,7 +52,7 @@ func ParseReport(data []byte, caller string) (Update, error) {
 
 // Denial is the update for one call that a node has denied to a caller.
 func Denial(caller string) Update {
-	return Update{Counts: Counts{Rejected: 1}, Classes: Tally{Denied: 1}, Callers: callerTally(caller, 1)}
+	return Update{Rejected: 1, Classes: Tally{Denied: 1}, Callers: callerTally(caller, 1)}
 }
 
 func callerTally(caller string, count float64) (t Tally) {

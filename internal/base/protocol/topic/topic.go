@@ -202,10 +202,7 @@ func Parse(s string) (Pattern, error) {
 
 // cutToken returns the first token of a topic, and the rest if there is more.
 func cutToken(s string) (token, rest string, more bool) {
-	if i := strings.IndexByte(s, separator); i >= 0 {
-		return s[:i], s[i+1:], true
-	}
-	return s, "", false
+	return strings.Cut(s, string(separator))
 }
 
 // ParseExpression returns the pattern for all topics that a regular expression of Python matches at

@@ -25,7 +25,7 @@ type object struct {
 
 func withObject(t *testing.T, window time.Duration, f func(t *testing.T, o *object)) {
 	synctest.Test(t, func(t *testing.T) {
-		o := &object{Queue: Queue{Window: window}, turn: make(chan struct{}, 1)}
+		o := &object{Window: window, turn: make(chan struct{}, 1)}
 		f(t, o)
 		if o.calls.Wait(); o.tickets != 0 || o.started != 0 || o.backlog != 0 || o.work != 0 || o.waiting.Len() != 0 || o.forecast != (forecast{}) {
 			t.Errorf("the idle queue is %+v", &o.Queue)

@@ -324,7 +324,7 @@ func testNamed(t *testing.T, k kinds.Kinds, dates bool) {
 }
 
 func testComposed(t *testing.T, k kinds.Kinds) {
-	item := kinds.Item{Base: kinds.Base{ID: "1"}, Name: "label", Tags: map[string]int{}, Parts: []*kinds.Item{}, Secret: "secret"}
+	item := kinds.Item{ID: "1", Name: "label", Tags: map[string]int{}, Parts: []*kinds.Item{}, Secret: "secret"}
 	ctx := t.Context()
 	if _, err := k.Composed(ctx, []int{5}, map[string][]float64{"price": {2.5}}, [2]string{"a", "b"}, "tag", kinds.Item{Made: time.Unix(0, 0)}, nil); err == nil {
 		item.Made = time.Unix(1e9, 0) // the serializer has dates
