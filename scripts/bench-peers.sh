@@ -11,13 +11,16 @@ usage='usage: bench-peers.sh [grpc] [python] [etcd] [nats] [postgres] [slow-disk
        bench-peers.sh faults [-rounds 5] [-duration 10s] [-only light|half|python,long,frozen|...]'
 cache=$PWD/.cache/peers
 python=${PCLUSTER_PYTHON:-$PWD/.venv/bin/python}
+ice_version=3.8.3
 restate_version=1.7.12
-restate_sdk_version=1.2.0
+restate_sdk_version=1.5.5
 restate=$cache/restate-$restate_version-$restate_sdk_version
 
 fail() { echo "bench-peers.sh: $*" >&2; exit 1; }
 have() { command -v "$1" >/dev/null 2>&1; }
 with_package() { PYTHONPATH=$PWD/python PCLUSTER_PROGRAM=$PWD/bin/pyro-cluster "$@"; }
+# own_venv makes a venv in the cache, unless it has one of the same Python.
+own_venv() { [ "$("$cache/$1/bin/python" -V 2>/dev/null)" = "$("$python" -V)" ] || "$python" -m venv --clear "$cache/$1"; }
 # isolated runs a command in a network namespace with loopback alone.
 isolated() { unshare --map-root-user --net sh -ec 'PATH=$PATH:/usr/sbin:/sbin ip link set lo up; exec "$@"' sh "$@"; }
 
@@ -28,10 +31,11 @@ prepare_grpc() {
 run_grpc() { bin/bench "$@" && bin/bench-production "$@"; }
 
 prepare_python() {
-    # Ice 3.7 has no wheels for Linux, so all systems run on the Python that has it.
-    with_ice=${ICE_PYTHON:-/usr/bin/python3}
-    "$with_ice" -c 'import Ice' || fail "install Ice 3.7 (Debian: python3-zeroc-ice and python3-venv), or set ICE_PYTHON to a Python with it"
-    [ -d "$cache/python" ] || "$with_ice" -m venv --system-site-packages "$cache/python"
+    have "$python" || fail "no $python: run make venv"
+    own_venv python
+    # Ice has no wheel for Python 3.15, so pip compiles it.
+    "$cache/python/bin/pip" install -q --disable-pip-version-check "zeroc-ice==$ice_version" ||
+        fail "Ice needs a C++ compiler, OpenSSL and bzip2 (Debian: g++, libssl-dev and libbz2-dev)"
     sed -n 's/^dependencies = //p' pyproject.toml | grep -o '"[^"]*"' |
         xargs "$cache/python/bin/pip" install -q --disable-pip-version-check --upgrade grpcio grpcio-tools numpy
 }
@@ -43,7 +47,7 @@ run_python() {
 
 prepare_faults() {
     have "$python" || fail "no $python: run make venv"
-    [ -d "$cache/faults" ] || "$python" -m venv "$cache/faults"
+    own_venv faults
     sed -n 's/^dependencies = //p' pyproject.toml | grep -o '"[^"]*"' |
         xargs "$cache/faults/bin/pip" install -q --disable-pip-version-check --upgrade grpcio
     "$cache/faults/bin/python" -c 'import grpc; print("grpcio", grpc.__version__)'
@@ -113,7 +117,7 @@ prepare_restate() {
 run_restate() { isolated env PYTHONPATH="$PWD/python:$restate/python" bin/bench-objects -python "$python" "$@"; }
 
 prepare_locust() {
-    [ -d "$cache/locust" ] || "$python" -m venv "$cache/locust"
+    own_venv locust
     sed -n 's/^dependencies = //p' pyproject.toml | grep -o '"[^"]*"' |
         xargs "$cache/locust/bin/pip" install -q --disable-pip-version-check --upgrade locust
 }

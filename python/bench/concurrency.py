@@ -34,6 +34,7 @@ from groups import HOST, AsyncAdd, Site, production_site
 from peers import GROUP_SIZE, LEAST_SHARE, TASKS, counted_add, take_count
 from pyro_cluster._settings._duration import parse_duration
 from pyro_cluster.testing import LocalCluster
+from systems import ice_servant
 
 type Figures = dict[str, float]
 
@@ -147,9 +148,11 @@ class ZerocIce(groups.ZerocIce):
     def start_server(self, site: Site, name: str) -> str:
         self._start(site)
         loop = start_loop()
-        servant = self.module.Service()
-        servant.add = lambda a, b, _: counted_add(a, b)
-        servant.slowAdd = lambda a, b, _: asyncio.run_coroutine_threadsafe(slow_add(a, b), loop)
+        servant = ice_servant(
+            self.module,
+            add=lambda a, b, _: counted_add(a, b),
+            slowAdd=lambda a, b, _: asyncio.run_coroutine_threadsafe(slow_add(a, b), loop),
+        )
         return self._publish(site, name, servant)
 
     async def open_client(self, site: Site, name: str, addresses: list[str]) -> Client:

@@ -20,7 +20,7 @@ from typing import Any, Protocol
 import pyro_cluster as pc
 from pyro_cluster._settings._config import find_program
 from pyro_cluster.testing import LocalCluster
-from systems import NO_HTTP_PROXY, Service, start_ice
+from systems import NO_HTTP_PROXY, Service, ice_servant, start_ice
 
 type Add = Callable[[int, int], int]
 type AsyncAdd = Callable[[int, int], Awaitable[int]]
@@ -182,7 +182,6 @@ class ZerocIce:
         properties = []
         if site.credentials:
             properties = [
-                "--Ice.Plugin.IceSSL=IceSSL:createIceSSL",
                 f"--IceSSL.CAs={site.credentials.ca}",
                 f"--IceSSL.CertFile={site.credentials.certificate_and_key}",
                 "--IceSSL.VerifyPeer=2",  # a client must have a certificate
@@ -191,8 +190,7 @@ class ZerocIce:
 
     def serve(self, site: Site, name: str, add: Add) -> str:
         self._start(site)
-        servant = self.module.Service()
-        servant.add = lambda a, b, _: add(a, b)
+        servant = ice_servant(self.module, add=lambda a, b, _: add(a, b))
         return self._publish(site, name, servant)
 
     def _publish(self, site: Site, name: str, servant: Any) -> str:

@@ -128,17 +128,27 @@ def start_ice(*properties: str) -> tuple[Any, Any, Any]:
     """Return Ice's own module, that of the service, and a communicator."""
     import Ice
 
-    Ice.loadSlice("", [str(Path(__file__).with_name("service.ice"))])
-    communicator = Ice.initialize(["", "--Ice.MessageSizeMax=2048", *properties])  # KiB
+    Ice.loadSlice([str(Path(__file__).with_name("service.ice"))])
+    # The size is in KiB. By default, a connection would run only 100 calls at once.
+    limits = "--Ice.MessageSizeMax=2048", "--Ice.Connection.Server.MaxDispatches=0"
+    communicator = Ice.initialize(["", *limits, *properties])
     return Ice, __import__("Bench"), communicator
+
+
+def ice_servant(module: Any, **methods: Callable[..., object]) -> Any:
+    """Return a servant that has only these methods of the service."""
+    members = dict.fromkeys(module.Service.__abstractmethods__) | {
+        name: staticmethod(method) for name, method in methods.items()
+    }
+    return type("Servant", (module.Service,), members)()
 
 
 class ZerocIce:
     def serve(self) -> str:
         _, module, self.communicator = start_ice()
-        servant = module.Service()
-        servant.add = lambda a, b, _: a + b
-        servant.echoRecords = servant.echoData = lambda value, _: value
+        servant = ice_servant(
+            module, add=lambda a, b, _: a + b, echoRecords=lambda value, _: value, echoData=lambda value, _: value
+        )
         adapter = self.communicator.createObjectAdapterWithEndpoints("bench", "tcp -h 127.0.0.1")
         adapter.activate()
         return str(adapter.addWithUUID(servant))
