@@ -4,8 +4,7 @@
 set -eu
 cd "$(dirname "$0")/.."
 kit=$PWD/.cache/windows
-# conda-forge has no Python 3.15 for Windows yet.  The tests import the package from the checkout, so pip does not refuse it.
-python=3.14
+python=$(cat .python-version)
 
 fail() {
     echo "wine-setup.sh: $*" >&2
@@ -14,7 +13,8 @@ fail() {
 
 install_python() {
     micromamba create --quiet --yes --root-prefix "$kit/mamba" --prefix "$kit/python" --platform win-64 \
-        --override-channels --channel conda-forge "python=$python"
+        --override-channels --channel conda-forge "python=$python" ||
+        fail "micromamba could not install Python $python for Windows from conda-forge"
     # "lib" would hide "Lib".  Wine 8 crashes in _wmi, and the module platform does without it.
     rm -rf "$kit/mamba" "$kit/python/lib" "$kit/python/bin" "$kit/python/DLLs/_wmi.pyd"
     site=$kit/python/Lib/site-packages
@@ -52,7 +52,7 @@ fi
 
 # Both systems get the same versions.
 requirements=$(.venv/bin/pip freeze | grep -iE '^(Pyro5|serpent|msgpack|msgspec|prometheus.client|pydantic|pytest|hypothesis)==')
-want=$(echo "$PWD $requirements" | cat - scripts/wine-setup.sh | cksum)
+want=$(echo "$PWD $python $requirements" | cat - scripts/wine-setup.sh | cksum)
 if [ "$(cat "$kit/made-from" 2>/dev/null || true)" != "$want" ]; then
     command -v micromamba >/dev/null || fail "put micromamba on the PATH: it installs Python for Windows"
     rm -rf "$kit"
