@@ -64,6 +64,12 @@ func (j failedJob) delay() time.Duration { return time.Duration(j.Delay) * time.
 func (j failedJob) failed() time.Time    { return time.Unix(j.FailedAt, 0) }
 func (j failedJob) due() time.Time       { return j.failed().Add(j.delay()) }
 
+// mayBePostponed reports whether a long delay may not have run while the fixture lay.  A cluster takes a gap
+// of more than a week for a wrong clock, and goes on with each delay where it was.
+func (j failedJob) mayBePostponed() bool {
+	return j.delay() > storingTime && time.Since(j.failed()) > 7*24*time.Hour-time.Hour
+}
+
 // isSoonAfter reports whether a time that a node has stored fits the one that its client had noted before.
 func isSoonAfter(stored, noted time.Time) bool {
 	return !stored.Before(noted) && stored.Sub(noted) <= storingTime
@@ -97,7 +103,7 @@ func (f *fixture) compareJobs() {
 	const newJob = "today"
 	missing := map[string]bool{newJob: true}
 	for _, job := range jobs {
-		if time.Since(job.due()) > 0 {
+		if time.Since(job.due()) > 0 && !job.mayBePostponed() {
 			missing[job.Name] = true
 		}
 	}
