@@ -26,7 +26,7 @@ def audit(rng: Random) -> None:
 
 
 @load.around
-def no_money_is_lost() -> Generator[None, object, None]:
+def no_money_is_lost() -> Generator[None, object]:
     bank.open_accounts(dict.fromkeys(NAMES, OPENING))
     yield
     total = bank.total()

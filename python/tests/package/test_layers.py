@@ -35,7 +35,7 @@ def test_a_layer_of_the_state_imports_only_those_below_it(layer, allowed):
     files = (ROOT / "pyro_cluster/_state" / layer).rglob("*.py")
     own = {(path.name, name) for path in files for name in imports_of(path) if name.startswith("pyro_cluster")}
     assert own
-    prefixes = tuple(f"{STATE}.{each}." for each in allowed)
+    prefixes = ("pyro_cluster._signatures.", *(f"{STATE}.{each}." for each in allowed))
     if layer == "_upgrading":  # It reads type hints as typed calls do.
         prefixes += ("pyro_cluster._codec._shapes._generics.",)
     assert {(file, name) for file, name in own if not name.startswith(prefixes)} == set()

@@ -295,7 +295,6 @@ def test_harmless_value_gives_no_alarm(mapping, name):
 
 @pytest.mark.long
 def test_table_takes_the_copy_of_a_frame():
-    pytest.importorskip("pandas", reason="the environments of make test-pythons lack pandas")
     columns = {"a": [1.0], "b": [2.0], "name": ["tea"], "count": [1], "c": [3.0]}
     server = Deployment("import pandas", "table", allow="['pandas', 'numpy', 'pyarrow']")
     for frame in f"pandas.DataFrame({columns})", "shop.frame.convert_dtypes()":

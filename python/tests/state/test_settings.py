@@ -14,6 +14,7 @@ import attrs
 import pydantic
 import pyro_cluster as pc
 import pytest
+from deployments import Deployment
 from pyro_cluster.testing import LocalReplica
 from replicas import BOUND, serve, status
 from waiting import wait_until
@@ -297,3 +298,10 @@ def test_only_a_text_gets_a_slow_digest(deploy, is_text):
     with mock.patch("hashlib.pbkdf2_hmac", wraps=hashlib.pbkdf2_hmac) as digest:
         deploy(Bank(secret.hex if is_text else secret.int))
     assert [call.args[3] > 1 for call in digest.call_args_list] == [is_text]
+
+
+def test_constructor_may_have_a_hint_that_only_type_checkers_know():
+    source = "class Shop:\n    def __init__(self, mapping: Unimported, fee: Unimported = {}):\n        self.fee = fee\n"
+    state = Deployment(source.format(5), "dict").write()
+    with pytest.raises(ValueError, match="another value for Shop.fee"):
+        Deployment(source.format(2), "dict", state)

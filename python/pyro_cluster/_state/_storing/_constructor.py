@@ -13,6 +13,8 @@ from collections.abc import Iterator
 from types import CodeType, FunctionType
 from typing import Any
 
+from ..._signatures import signature_of
+
 _MULTIPLE_ASSIGNMENT = "BUILD_TUPLE", "UNPACK_SEQUENCE"
 _DEPTH = 64  # more values than one statement is likely to assign
 
@@ -23,7 +25,7 @@ def kept_arguments(cls: type) -> frozenset[str]:
     constructors = list(_definitions(cls, "__init__"))
     for constructor in constructors:
         code = constructor.__code__
-        arguments = set(inspect.signature(constructor).parameters) - _reassigned(code)
+        arguments = set(signature_of(constructor).parameters) - _reassigned(code)
         stores = list(_stores(code))
         own = {name for name, source in stores if name == source and name in arguments}
         computed |= {name for name, source in stores if name != source or name not in arguments}
@@ -66,7 +68,7 @@ def _definitions(cls: type, name: str) -> Iterator[FunctionType]:
 
 def _passes_on(constructor: FunctionType, name: str) -> bool:
     """Report whether a constructor leaves it to its own caller what the constructor of its base gets for ``name``."""
-    parameters = inspect.signature(constructor).parameters
+    parameters = signature_of(constructor).parameters
     if name not in parameters:
         has_keywords = any(each.kind is each.VAR_KEYWORD for each in parameters.values())
         return has_keywords and name not in _strings(constructor.__code__)

@@ -22,6 +22,7 @@ from collections.abc import Iterable, Iterator
 from typing import Any, get_args, get_origin
 
 from ..._codec._shapes._generics import alias_value, is_alias
+from ..._signatures import signature_of
 from .._storing._allowlist import is_standard
 from .._storing._table import Table
 
@@ -60,7 +61,7 @@ def _in_order(alternatives: Iterable[Any]) -> Form:
 
 def _none_by_default(cls: type) -> set[str]:
     try:
-        return {name for name, each in inspect.signature(cls).parameters.items() if each.default is None}
+        return {name for name, each in signature_of(cls).parameters.items() if each.default is None}
     except Exception:  # noqa: BLE001 - not every class has a signature, and its hints may not evaluate
         return set()
 
