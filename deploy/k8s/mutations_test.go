@@ -53,7 +53,7 @@ func TestRulesCanFail(t *testing.T) {
 		{"token", "automountServiceAccountToken", func(m *manifests) { m.pod().AutomountServiceAccountToken = nil }},
 		{"host network", "shares namespaces", func(m *manifests) { m.pod().HostNetwork = true }},
 		{"host path", "was not thought of", func(m *manifests) {
-			m.pod().Volumes = []corev1.Volume{{Name: "etc", VolumeSource: corev1.VolumeSource{HostPath: &corev1.HostPathVolumeSource{Path: "/etc"}}}}
+			m.pod().Volumes = []corev1.Volume{{Name: "etc", HostPath: &corev1.HostPathVolumeSource{Path: "/etc"}}}
 		}},
 		{"root", "may run as root", func(m *manifests) { *m.pod().SecurityContext.RunAsUser = 0 }},
 		{"perhaps root", "may run as root", func(m *manifests) { m.pod().SecurityContext.RunAsNonRoot = nil }},

@@ -98,7 +98,7 @@ func TestCertificates(t *testing.T) {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	secret := map[string]string{} // its keys to the files
-	for _, option := range strings.Fields(string(commands[2])) {
+	for option := range strings.FieldsSeq(string(commands[2])) {
 		key, file, _ := strings.Cut(strings.TrimPrefix(option, "--from-file="), "=")
 		secret[key] = filepath.Join(cmd.Dir, file)
 	}

@@ -108,7 +108,7 @@ func loadPaths(t *testing.T, paths ...string) *manifests {
 // decode adds objects to m.  Fields that Kubernetes does not know, or knows with other capitals,
 // are errors.
 func (m *manifests) decode(text []byte) error {
-	for _, document := range bytes.Split(text, []byte("\n---\n")) {
+	for document := range bytes.SplitSeq(text, []byte("\n---\n")) {
 		if err := m.decodeOne(document); err != nil {
 			return err
 		}

@@ -141,7 +141,7 @@ func measureOnce(ctx context.Context, s settings, name, work string) (r *peer.Re
 func clientArgs(line string) []string {
 	token, rest, _ := strings.Cut(line, " ")
 	args := []string{"-addr", token}
-	for _, field := range strings.Fields(rest) {
+	for field := range strings.FieldsSeq(rest) {
 		if pids, ok := strings.CutPrefix(field, "pids="); ok {
 			args = append(args, "-server-pids", pids)
 		}

@@ -102,7 +102,7 @@ func TestFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	for row := 1; row < first+len(companies)+2; row++ {
-		for _, column := range strings.Split("ABCDEFG", "") {
+		for column := range strings.SplitSeq("ABCDEFG", "") {
 			cell := fmt.Sprint(column, row)
 			for _, read := range []func(f *excelize.File) (string, error){
 				func(f *excelize.File) (string, error) { return f.GetCellFormula(sheet, cell) },

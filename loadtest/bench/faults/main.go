@@ -27,7 +27,7 @@ func run(ctx context.Context, args []string) error {
 	}
 
 	b := bench{
-		Settings:  measure.Settings{Duration: 10 * time.Second},
+		Duration:  10 * time.Second,
 		halfRates: map[language]float64{},
 	}
 	flags := flag.NewFlagSet("faults", flag.ContinueOnError)

@@ -67,7 +67,7 @@ func run(ctx context.Context, args []string) error {
 }
 
 func parse(args []string) (settings, error) {
-	s := settings{Settings: measure.Settings{Rounds: 1, Duration: 10 * time.Second}}
+	s := settings{Rounds: 1, Duration: 10 * time.Second}
 	fs := flag.NewFlagSet("fleet", flag.ContinueOnError)
 	sizes := fs.String("sizes", "10,100", "`numbers` of servers; 1000 with as many clients need more than two cores")
 	names := fs.String("systems", etcdName+","+pyroName, "`names` of the systems")

@@ -29,7 +29,7 @@ func TestOnlyLoopback(t *testing.T) {
 
 // A round fails unless the counter equals the number of calls.
 func TestRoundOfPyroCluster(t *testing.T) {
-	s := settings{Settings: measure.Settings{Program: e2e.Program(t), Duration: 10 * time.Millisecond}, python: e2e.Python(t)}
+	s := settings{Program: e2e.Program(t), Duration: 10 * time.Millisecond, python: e2e.Python(t)}
 	for _, mode := range []string{"", "active"} {
 		if err := s.round(t.Context(), mode, &pyroCluster{settings: s, mode: mode}, &measure.Table{Progress: io.Discard}); err != nil {
 			t.Errorf("mode %q: %v", mode, err)
