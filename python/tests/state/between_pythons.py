@@ -9,6 +9,7 @@ import collections
 import dataclasses
 import datetime
 import decimal
+import itertools
 import os
 import pathlib
 import subprocess
@@ -77,6 +78,14 @@ class Order:
         return vars(self) == vars(other)
 
 
+class Numbers:
+    def __init__(self) -> None:
+        self.ids = itertools.count(5, 2)
+
+    def __eq__(self, other: object) -> bool:
+        return repr(vars(self)) == repr(vars(other))
+
+
 class Bank(saved_states.Bank):
     """Changes at each load, and drops a cache. Its comprehension has another checksum from Python 3.12 on."""
 
@@ -92,7 +101,17 @@ class Bank(saved_states.Bank):
 def values() -> list[Any]:
     records = [saved_states.accounts(kind)["zoë"] for kind in saved_states.KINDS]
     containers = [History([1], 5), Groups(list, a=[1]), Ordered(a=1)]
-    return [*records, *containers, Money("1.50"), Day(2026, 1, 2), Location("/a/b"), Cached([1.0]), Hinted(), Order([])]
+    return [
+        *records,
+        *containers,
+        Money("1.50"),
+        Day(2026, 1, 2),
+        Location("/a/b"),
+        Cached([1.0]),
+        Hinted(),
+        Order([]),
+        Numbers(),
+    ]
 
 
 def comparable(value: Any) -> tuple[type, Any]:

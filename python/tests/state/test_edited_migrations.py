@@ -83,11 +83,6 @@ def second(value, helpers="", members=""):
         (second("Money(a)", MONEY), "Level.LOW", "Level.HIGH"),
         (second("Money().unit", "class Money:\n    def __init__(self, unit=%s): self.unit = unit"), "1", "2"),
         (second("Money().unit", "class Money(pydantic.BaseModel):\n    unit: int = %s"), "1", "pydantic.Field(2)"),
-        (
-            second("[f(a) for f in STEPS]", "def one(x): return 1\ndef two(x): return 2\nSTEPS = [%s]"),
-            "one, two",
-            "two",
-        ),
         (BY_CONSTRUCTOR.format("limit: int = %s"), "0", "500"),
     ],
 )
@@ -140,6 +135,15 @@ def test_helpers_that_depend_on_the_environment_do_not_change_a_program(deploy, 
     for debug in "", "1", "":
         monkeypatch.setenv("DEBUG", debug)
         assert deploy(second("keep(a)", helpers)) == {"new": 3}
+
+
+def test_list_of_functions_may_depend_on_the_environment(deploy, monkeypatch):
+    source = second(
+        "[each(a) for each in LISTENERS] and a or a", "LISTENERS = [lambda a: 0] if os.environ['DEBUG'] else []"
+    )
+    for debug in "", "1", "":
+        monkeypatch.setenv("DEBUG", debug)
+        assert deploy(source) == {"new": 3}
 
 
 def test_field_with_a_factory_may_be_added_while_the_migration_calls_the_constructor_of_attrs(deploy):

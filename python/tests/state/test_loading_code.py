@@ -3,6 +3,7 @@
 import pytest
 from deployments import Deployment
 from object_lives import definitions_of_last_release, installed, other_checksums
+from pyro_cluster._state._upgrading import _classes
 
 pytestmark = pytest.mark.parametrize("mapping", ["dict", "table"])
 
@@ -73,3 +74,18 @@ def test_state_without_a_version_of_python_loads_with_any_checksum(mapping):
         state = stored(mapping, "pass")
     assert b'"python"' not in state
     assert Deployment(DROPS_SOME.format("pass"), mapping, state).read("shop.accounts[0][0].value") == 5
+
+
+def test_counter_goes_on_after_a_load(mapping):
+    state = Deployment("import itertools", mapping).write("shop.accounts[0] = itertools.count(5, 2)")
+    state = Deployment("import itertools", mapping, state).write("next(shop.accounts[0])")
+    assert Deployment("import itertools", mapping, state).read("repr(shop.accounts[0])") == "count(7, 2)"
+
+
+def test_negative_flag_of_an_older_python_is_no_change(mapping, monkeypatch):
+    source = "import enum\nclass Right(enum.Flag):\n    READ, WRITE, ALL = 1, 2, -1\n"
+    with monkeypatch.context() as older:
+        older.setattr(_classes, "_stable_repr", lambda value: "-1" if value == 3 else repr(value))
+        state = Deployment(source, mapping).write("shop.accounts[0] = Right.READ")
+    assert b"ALL=-1" in state
+    assert Deployment(source, mapping, state).read("shop.accounts[0].name") == "READ"

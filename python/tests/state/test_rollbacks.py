@@ -308,13 +308,13 @@ def test_migration_that_has_changed_no_field_cannot_be_removed_either():
         Deployment(first, "table", state)
 
 
-def test_step_cannot_leave_a_list_of_migrations_while_older_entries_remain():
-    step = "def derive(state):\n    state.setdefault('blocked', state['value'] >= 3)\n"
-    runs_steps = step + FLAGGED + setstate("for each in STEPS: each(state)")
+def test_step_in_a_list_of_migrations_cannot_be_edited_while_older_entries_remain():
+    step = "def derive(state):\n    state.setdefault('blocked', state['value'] >= {})\n"
+    runs_steps = FLAGGED + setstate("for each in STEPS: each(state)") + "STEPS = [derive]"
     state = Deployment(DATACLASS.format("value"), "table").write(FILL)
-    state = deploy("table", state, runs_steps + "STEPS = [derive]")
+    state = deploy("table", state, step.format(3) + runs_steps)
     with pytest.raises(ValueError, match=NEEDS_REWRITE.format("changes")):
-        Deployment(runs_steps + "STEPS = []", "table", state)
+        Deployment(step.format(4) + runs_steps, "table", state)
 
 
 def test_migration_that_changes_no_entry_can_be_removed():

@@ -21,7 +21,7 @@ from .._upgrading._classes import examine, held_values
 from .._upgrading._comparison import Comparison, is_cached
 from .._upgrading._lost_values import is_blank
 
-_SAMPLES = 16
+_SAMPLES = 500
 _TIME = 10**9  # From here on, a number may count the seconds since 1970.
 
 _Path = tuple[Any, ...]

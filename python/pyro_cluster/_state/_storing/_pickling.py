@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import ast
 import copyreg
 import io
+import itertools
 import pickle
 from collections.abc import Callable, Mapping
 from typing import Any
@@ -16,6 +18,15 @@ Name = tuple[str, str]
 
 _Step = tuple[Callable[[Any], object], Any]
 Reducers = Mapping[type, Callable[[Any], Any]]
+
+
+def _reduce_count(counter: itertools.count[Any]) -> tuple[Any, ...]:
+    return itertools.count, ast.literal_eval(repr(counter).removeprefix("count").replace(")", ",)"))
+
+
+# Stored data: states of Python 3.13 and earlier may hold counters, which later versions load but no longer pickle.
+if itertools.count not in copyreg.dispatch_table:
+    copyreg.pickle(itertools.count, _reduce_count)
 
 
 def reducers(own: Reducers) -> Reducers:

@@ -206,9 +206,9 @@ class RecordClass:
     def required_attributes(self) -> list[str]:
         """The part of ``assigned`` that every writer of the same class has recorded.
 
-        Stored data: before Python 3.12, a comprehension was a function of its own, which was not searched.
+        Stored data: releases up to 0.10 did not search comprehensions before Python 3.12, nor joined instructions.
         """
-        return sorted(_assigned_by_constructor(self.cls, in_comprehensions=False).intersection(self.assigned))
+        return sorted(_assigned_by_constructor(self.cls, everywhere=False).intersection(self.assigned))
 
     def is_unchanged_since(self, written: Definition) -> bool:
         """Report whether the records of a stored definition load as they are, without any check."""
@@ -444,13 +444,13 @@ def _layout(cls: Any, kind: str, fields: Mapping[str, object]) -> list[str]:
     return sorted({step.argval for step in steps if step.opname == "STORE_ATTR"})
 
 
-def _assigned_by_constructor(cls: type, in_comprehensions: bool = True) -> set[str]:
+def _assigned_by_constructor(cls: type, everywhere: bool = True) -> set[str]:
     """Return the attributes of ``self`` that the steps of the constructor, and the methods that they name, assign."""
     steps = (_own_hook(cls, name) for name in ("__init__", "__post_init__", "__attrs_post_init__"))
     methods = [step for step in steps if step]
     assigned = set()
     for method in methods:  # the list grows meanwhile
-        skipped = () if in_comprehensions else _comprehensions(written_code(method))
+        skipped = () if everywhere else _offsets_that_releases_miss(written_code(method))
         for step in _uses_of_self(method):
             if step.offset in skipped:
                 continue
@@ -461,10 +461,12 @@ def _assigned_by_constructor(cls: type, in_comprehensions: bool = True) -> set[s
     return assigned
 
 
-def _comprehensions(code: types.CodeType) -> set[int]:
-    """Return the offsets of the instructions in the loops of comprehensions."""
+def _offsets_that_releases_miss(code: types.CodeType) -> set[int]:
+    """Return those in the loops of comprehensions, and those after a load that is joined to a store."""
     offsets, has_begun = set[int](), False
     for step in dis.get_instructions(code):
+        if step.opname == "STORE_FAST_LOAD_FAST":
+            offsets.add(step.end_offset)
         has_begun |= step.opname == "LOAD_FAST_AND_CLEAR"
         if has_begun and step.opname == "FOR_ITER":
             offsets.update(range(step.offset, step.argval))
@@ -477,7 +479,7 @@ def _uses_of_self(method: types.FunctionType) -> Iterator[dis.Instruction]:
     code = written_code(method)
     for before, step in itertools.pairwise(dis.get_instructions(code)):
         owner = before.argval[-1] if isinstance(before.argval, tuple) and before.argval else before.argval
-        is_of_self = before.opname.startswith("LOAD_") and (owner,) == code.co_varnames[:1]
+        is_of_self = "LOAD_" in before.opname and (owner,) == code.co_varnames[:1]
         if is_of_self and step.opname in ("STORE_ATTR", "LOAD_ATTR"):
             yield step
 

@@ -22,7 +22,7 @@ _USE_ALL_DEFAULTS = ("__init__", "__class__", "__dataclass_fields__", "model_fie
 _OPPOSITES = {"TRUE": "FALSE", "FALSE": "TRUE", "NONE": "NOT_NONE", "NOT_NONE": "NONE"}
 
 Checksums = dict[str, list[int]]
-"""By name, the checksums of the functions that have it. The hooks have one together, as has each list of functions."""
+"""By name, the checksums of the functions that have it. The hooks have one together."""
 
 
 def are_alike(one: Checksums | None, other: Checksums | None) -> bool:
@@ -47,7 +47,6 @@ class OwnCode:
         """The classes that the functions name or construct."""
         self.attributes: set[str] = set()
         """The attributes that they read of ``self``."""
-        self._lists: dict[str, list[str]] = {}  # the names of the functions in each
         self._pending: list[tuple[types.FunctionType, type]] = []  # each with the class that its ``self`` has
         for hook in hooks:
             self._add(hook, cls)
@@ -59,7 +58,6 @@ class OwnCode:
         words = {each: _words(written_code(each), each.__doc__) for each in self.functions}
         undecorated = ([*_functions_in(hook)][-1] for hook in self._hooks)
         texts = [("hooks()", " ".join(words.get(hook, "") for hook in undecorated))]
-        texts += ((f"{name}[]", " ".join(functions)) for name, functions in self._lists.items())
         texts += ((written_code(each).co_name, words[each]) for each in words if not self._is_generated(each))
         found: Checksums = {}
         for name, text in sorted(set(texts)):
@@ -78,12 +76,10 @@ class OwnCode:
         file = file or getattr(sys.modules.get(module or ""), "__file__", None)
         return package == self._class.__module__.partition(".")[0] or not (file and is_installed(file))
 
-    def _add(self, found: object, owner: type, name: str = "") -> None:
+    def _add(self, found: object, owner: type) -> None:
         """Take note of what a name stands for. A dict is not searched, since it may be a cache."""
         if type(found) in (list, tuple):
-            functions = list(filter(inspect.isfunction, found))  # type: ignore[call-overload]
-            self._lists[name] = [function.__name__ for function in functions]
-            for function in functions:
+            for function in filter(inspect.isfunction, found):  # type: ignore[call-overload]
                 self._add(function, owner)
         elif isinstance(found, type):
             if found not in self.classes and self.is_own(found.__module__):
@@ -111,7 +107,7 @@ class OwnCode:
             if step.opname == "LOAD_GLOBAL":
                 builtin = step.argval if step.argval in ("super", "type") else builtin
                 top = function.__globals__.get(step.argval)
-                self._add(top, owner, step.argval)
+                self._add(top, owner)
             elif step.opname in _ATTRIBUTE_LOADS:
                 if step.opname == "LOAD_SUPER_ATTR":
                     before, builtin = owner, None
@@ -142,7 +138,7 @@ class OwnCode:
             self._add(holder, owner)
         values = [scope[name] for scope in scopes if name in scope]
         for value in values:
-            self._add(value, owner, name)
+            self._add(value, owner)
         return holder if name == "__class__" else next(iter(values), None)
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import enum
 import inspect
 from collections.abc import Collection
 from pickle import UnpicklingError
@@ -160,8 +161,16 @@ def check_enum(now: RecordClass, written: Definition) -> None:
     before = dict(member.split("=", 1) for member in old)
     today = dict(member.split("=", 1) for member in now.layout)
     for name, value in before.items():
-        if today.get(name, value) != value:
+        if today.get(name, value) != value and not _is_negative_spelling(now.cls, name, value):
             raise UnpicklingError(f"{now.name}.{name} is stored as {value}, but is {today[name]}: keep its value")
+
+
+def _is_negative_spelling(cls: Any, name: str, value: str) -> bool:
+    """Stored data: before Python 3.15, a flag such as ``ALL = -1`` kept its negative value."""
+    try:
+        return issubclass(cls, enum.Flag) and int(value) < 0 and cls(int(value)) is cls[name]
+    except ValueError:
+        return False
 
 
 def check_rename(cls: type, vanished: Collection[str], appeared: Collection[str]) -> None:
