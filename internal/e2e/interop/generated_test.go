@@ -88,7 +88,7 @@ func TestCalculator(t *testing.T) {
 		divided string // what is said of a division by zero
 	}{
 		{"Go", exec.Command(e2e.Build(t, "examples/calculator/server")), "1 / 0"},
-		{"Python", pythonSide("server.py"), "integer division or modulo by zero"},
+		{"Python", pythonSide("server.py"), "division by zero"},
 	}
 	for _, server := range servers {
 		p, err := spawn.Start("server", server.cmd)

@@ -73,6 +73,9 @@ var differences = []difference{
 
 var aboutArguments = regexp.MustCompile(`^TypeError: (?:NameServer\.)?(\w+\(\)) (missing|takes|got)[^:]*(.*)$`)
 
+// Python's error for an unhashable value also names the container that the stock server happens to use.
+var aboutContainer = regexp.MustCompile(`cannot use '\w+' as a (?:dict key|set element) \((.*)\)$`)
+
 // withoutSelf is what is the same in texts about arguments; other answers stay as they are.
 func withoutSelf(answer string) string {
 	parts := aboutArguments.FindStringSubmatch(answer)
@@ -98,6 +101,7 @@ func TestNames(t *testing.T) {
 			break
 		}
 		question, wantAnswer, _ := strings.Cut(want, " -> ")
+		wantAnswer = aboutContainer.ReplaceAllString(wantAnswer, "$1")
 		gotQuestion, gotAnswer, _ := strings.Cut(got, " -> ")
 		if question != gotQuestion {
 			t.Fatalf("answers are out of sync:\nstock %s\n ours %s", want, got)

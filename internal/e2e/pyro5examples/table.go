@@ -97,7 +97,7 @@ var examples = []example{
 	{name: "callback that fails", inGo: true, play: func(s *stage) {
 		server := s.server("server2.py")
 		server.prints("example.callback2")
-		s.client("client2.py").prints("callback 1 received", "callback 2 received", "integer division or modulo by zero")
+		s.client("client2.py").prints("callback 1 received", "callback 2 received", "division by zero")
 		server.prints("server: callbacks done.")
 	}},
 	{name: "callcontext", inGo: true, play: func(s *stage) {

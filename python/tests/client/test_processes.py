@@ -76,7 +76,7 @@ def test_a_mock_of_the_asyncio_connect_can_be_awaited():
 
 # It calls fork() of the C library, as uWSGI does. Each child begins with another operation, which must notice the fork.
 FORKS_WITHOUT_HOOKS = """
-import ctypes, os, sys, traceback
+import ctypes, os, sys, time, traceback
 import pyro_cluster as pc
 
 name = sys.argv[1]
@@ -98,6 +98,7 @@ def call(who):
 sys.setswitchinterval(1000)  # a thread that waits for the GIL at the fork must not ask for it, or the child would hang
 steps = [lambda: call("a"), lambda: call("b"), lambda: cluster.publish(name, "a"), lambda: cluster.publish(name, "b")]
 for step in [*steps, is_not_held, lock.release, news.close, cluster.close]:
+    time.sleep(0.2)  # Nor can the child release the GIL if another thread was waiting for it.
     child = ctypes.PyDLL(None).fork()
     if child == 0:
         try:
