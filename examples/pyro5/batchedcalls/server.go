@@ -28,7 +28,7 @@ func (Thingy) Add(a, b int) int { return a + b }
 // Divide rounds down, as Python's // does; an error in a batch ends it.
 func (Thingy) Divide(a, b int) (int, error) {
 	if b == 0 {
-		return 0, zeroDivisionError.New("integer division or modulo by zero")
+		return 0, zeroDivisionError.New("division by zero")
 	}
 	quotient := a / b
 	if a%b != 0 && (a < 0) != (b < 0) {
