@@ -1,5 +1,6 @@
 """What users install: the README's quick start in a new venv outside the checkout, and the files of "make dist"."""
 
+import email
 import json
 import os
 import random
@@ -13,6 +14,7 @@ from pathlib import Path
 
 import pyro_cluster as pc
 import pytest
+from packaging.version import Version
 
 pytestmark = pytest.mark.install
 
@@ -136,7 +138,9 @@ class TestDist:
     def test_wheel(self, dist: Path, tmp_path: Path) -> None:
         (wheel,) = dist.glob("*.whl")
         run_quick_start(wheel, tmp_path)
-        assert "\nVersion: 9.8.7rc1\n" in output("venv/bin/pip", "show", "pyro-cluster")
+        assert "-9.8.7rc1-" in wheel.name
+        installed = email.message_from_string(output("venv/bin/pip", "show", "pyro-cluster"))["Version"]
+        assert Version(installed) == Version(VERSION)
         assert output("venv/bin/python", "-c", "import pyro_cluster; print(pyro_cluster.__version__)") == VERSION
         assert version_of(tmp_path / "venv/bin/pyro-cluster") == VERSION
 
