@@ -74,6 +74,7 @@ def second(value, helpers="", members=""):
         (second("cents(a)", "def cents(x, *, factor=%s): return x * factor"), "100", "10"),
         (second("cents(a)", "@functools.cache\ndef cents(x): return x * %s"), "100", "10"),
         (second("[cents(x) for x in [a]]", "def cents(x): return x * %s"), "100", "10"),
+        (second("Rate(1).cents(a)", "class Rate(int):\n    def cents(self, x): return x * %s"), "100", "10"),
         (second("self.cents(a)", members="def cents(self, x): return x * %s"), "100", "10"),
         (second("type(self).cents(a)", members="cents = staticmethod(lambda x: x * %s)"), "100", "10"),
         (second("Account.LIMIT", members="LIMIT = %s"), "0", "500"),

@@ -96,7 +96,7 @@ class OwnCode:
                     self._pending.append((function, owner))
 
     def _search(self, function: types.FunctionType, code: types.CodeType, owner: type) -> None:
-        """Follow globals, and the attributes of modules, classes, ``self`` and ``super()``, but of no other value."""
+        """Follow globals, and the attributes of modules, classes, ``self``, ``super()`` and instances of named classes."""
         selves = {"self", "cls", *(written_code(function).co_varnames[:1] if function in self._hooks else ())}
         top: object = None  # the latest value, if it is known. A class also stands for its instances.
         builtin = None  # "super" or "type", until that is called
@@ -131,6 +131,9 @@ class OwnCode:
         elif isinstance(holder, types.ModuleType) and not is_library(holder.__name__):
             scopes = [vars(holder)]
         else:
+            # The holder may be an instance of a class that the code has named, as in ``Migration().run(state)``.
+            for cls in [each for each in self.classes if each is not self._class]:
+                self._follow(cls, name, owner)
             return None
         if holder is self._class:
             self.attributes.add(name)
