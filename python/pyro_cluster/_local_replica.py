@@ -1,7 +1,5 @@
 """A replicated object without nodes, for unit tests, queries and rehearsals."""
 
-from __future__ import annotations
-
 import contextlib
 import math
 import os

@@ -1,7 +1,5 @@
 """Leases that renew themselves."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import math

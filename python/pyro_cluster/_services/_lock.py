@@ -1,7 +1,5 @@
 """Locks and elections. An election is a lock whose holder others look up."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 import time

@@ -1,7 +1,5 @@
 """Endless iterators over long polls, for watches and subscriptions."""
 
-from __future__ import annotations
-
 import asyncio
 import collections
 import math
