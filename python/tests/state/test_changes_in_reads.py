@@ -28,7 +28,7 @@ class Visit:
 class Cart:
     def __init__(self):
         self.id, self.items, self.left, self.itself = uuid.uuid4(), [], 100, self
-        self.group = random.choice([1, 2])
+        self.group, self.status, self.stamp = random.choice([1, 2]), "new", f"{time.time():.3f}"
     def __len__(self):
         return len(self.items)
 
@@ -72,6 +72,7 @@ CHANGES = {
     "value beside a timestamp": ("Unstamped()", "{}.counts.update(new=1)"),
     "missing key with a random default": ("collections.defaultdict(Account)", "setattr({}['new'], 'balance', 1)"),
     "constant of a default": ("collections.defaultdict(Cart)", "setattr({}['new'], 'left', 99)"),
+    "text of a default": ("collections.defaultdict(Cart)", "setattr({}['new'], 'status', 'paid')"),
     "list of a default": ("collections.defaultdict(Cart)", "{}['new'].items.append(1)"),
     "float as a default": ("collections.defaultdict(functools.partial(float, 100))", "{}.update(new=99.0)"),
     "list in a frozendict": ("frozendict(ann=[1])", "{}['ann'].append(2)"),

@@ -29,6 +29,7 @@ CHANGES = {
     "counter": ("collections.Counter(a=1)", "{}.shared.update('ab')"),
     "defaultdict": ("collections.defaultdict(list)", "{}.shared['ann'].append(1)"),
     "opening balance": ("collections.defaultdict(lambda: 100)", "{}.shared['ann'] -= 1"),
+    "first status": ("collections.defaultdict(lambda: 'new')", "{}.shared['ann'] = 'paid'"),
     "deque": ("collections.deque([1], maxlen=1)", "{}.shared.append(2)"),
     "subclass": ("type('Rates', (dict,), {})(ann=1)", "{}.shared['ann'] = 2"),
     "order": ("collections.OrderedDict(a=1, b=2)", "{}.shared.move_to_end('a')"),

@@ -76,10 +76,14 @@ def test_state_without_a_version_of_python_loads_with_any_checksum(mapping):
     assert Deployment(DROPS_SOME.format("pass"), mapping, state).read("shop.accounts[0][0].value") == 5
 
 
-def test_counter_goes_on_after_a_load(mapping):
-    state = Deployment("import itertools", mapping).write("shop.accounts[0] = itertools.count(5, 2)")
-    state = Deployment("import itertools", mapping, state).write("next(shop.accounts[0])")
-    assert Deployment("import itertools", mapping, state).read("repr(shop.accounts[0])") == "count(7, 2)"
+@pytest.mark.parametrize(
+    ("arguments", "expected"), [("5", "count(6)"), ("5, 2", "count(7, 2)"), ("Decimal(5)", "count(Decimal('6'))")]
+)
+def test_counter_goes_on_after_a_load(mapping, arguments, expected):
+    source = "import itertools; from decimal import Decimal"
+    state = Deployment(source, mapping).write(f"shop.accounts[0] = itertools.count({arguments})")
+    state = Deployment(source, mapping, state).write("next(shop.accounts[0])")
+    assert Deployment(source, mapping, state).read("repr(shop.accounts[0])") == expected
 
 
 def test_negative_flag_of_an_older_python_is_no_change(mapping, monkeypatch):

@@ -22,7 +22,7 @@ from .._upgrading._comparison import Comparison, is_cached
 from .._upgrading._lost_values import is_blank
 
 _SAMPLES = 500
-_TIME = 10**9  # From here on, a number may count the seconds since 1970.
+_SMALLEST_TIMESTAMP = 10**9  # in seconds since 1970
 
 _Path = tuple[Any, ...]
 
@@ -79,31 +79,36 @@ def has_only_filled_keys(old: Any, new: Any) -> bool:
 
 
 def _is_default(value: object, factory: Callable[[], object]) -> bool:
-    default = factory()
-    changed = set(_differences(default, value, (), set()))
-    for _ in range(_SAMPLES):  # These show the parts that the factory draws at random.
-        if changed:
-            changed.difference_update(_differences(default, factory(), (), set()))
+    default, twin = factory(), factory()
+    changed = set(_differences(default, twin, value, (), set()))
+    for _ in range(_SAMPLES):  # Further defaults show the parts that the factory draws at random.
+        if not changed:
+            break
+        changed.difference_update(_differences(default, twin, factory(), (), set()))
     return not changed
 
 
-def _differences(default: Any, value: Any, path: _Path, seen: set[int]) -> Iterator[_Path]:
-    """Yield where a value differs from a default. Texts, large numbers and other values may be times or ids."""
+def _differences(default: Any, twin: Any, value: Any, path: _Path, seen: set[int]) -> Iterator[_Path]:
+    """Yield where a value differs from the constant parts of a default. ``twin`` is a second default."""
+    parts = _parts(default)
     if type(default) is not type(value):
         yield path
-    elif (parts := _parts(default)) is None:
-        is_constant = isinstance(default, Enum) or (
-            isinstance(default, int | float | Decimal) and -_TIME < default < _TIME
-        )
-        if (is_constant or is_blank(default)) and differs(default, value):
+    elif parts is None:
+        if _is_constant(default, twin) and differs(default, value):
             yield path
     elif id(default) not in seen:
         seen.add(id(default))
-        others = _parts(value) or {}
-        if parts.keys() != others.keys():
+        twins, values = _parts(twin) or {}, _parts(value) or {}
+        if parts.keys() != values.keys():
             yield path
-        for key in parts.keys() & others.keys():
-            yield from _differences(parts[key], others[key], (*path, key), seen)
+        for key in parts.keys() & values.keys():
+            yield from _differences(parts[key], twins.get(key), values[key], (*path, key), seen)
+
+
+def _is_constant(part: Any, twin: object) -> bool:
+    """Report whether a part of a default cannot be a time or an id. A literal is the same object in each default."""
+    is_small_number = isinstance(part, int | float | Decimal) and -_SMALLEST_TIMESTAMP < part < _SMALLEST_TIMESTAMP
+    return part is twin or is_small_number or is_blank(part)
 
 
 def _parts(value: Any) -> dict[Any, Any] | None:

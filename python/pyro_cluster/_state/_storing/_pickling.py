@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-import ast
 import copyreg
+import gc
 import io
 import itertools
 import pickle
@@ -21,7 +21,12 @@ Reducers = Mapping[type, Callable[[Any], Any]]
 
 
 def _reduce_count(counter: itertools.count[Any]) -> tuple[Any, ...]:
-    return itertools.count, ast.literal_eval(repr(counter).removeprefix("count").replace(")", ",)"))
+    _class, *start_and_step = gc.get_referents(counter)
+    if len(start_and_step) == 2:
+        return itertools.count, tuple(start_and_step)
+    # A counter of small integers with the step 1 shows its position only in its text.
+    position = repr(counter).removeprefix("count(").removesuffix(")")
+    return itertools.count, (int(position),)
 
 
 # Stored data: states of Python 3.13 and earlier may hold counters, which later versions load but no longer pickle.
