@@ -444,5 +444,6 @@ func millis(d time.Duration) float64 { return float64(d) / float64(time.Millisec
 
 // needsPython reports whether the run starts a Python process.
 func (c *Config) needsPython() bool {
-	return slices.Contains(c.Baseline, baselinePyro5) || c.hasScript() || c.pythonClients() || (c.spawn != nil && c.spawn.Python > 0)
+	spawnsPython := c.spawn != nil && c.spawn.Python > 0
+	return spawnsPython || c.hasScript() || c.pythonClients() || slices.Contains(c.Baseline, baselinePyro5)
 }

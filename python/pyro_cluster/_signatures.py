@@ -6,5 +6,5 @@ from collections.abc import Callable
 
 
 def signature_of(function: Callable[..., object], *, follow_wrapped: bool = True) -> inspect.Signature:
-    """Like ``inspect.signature``, which raises NameError if a hint names what is imported only for type checking."""
+    """Like ``inspect.signature``, but a hint may name something that is imported only for type checking."""
     return inspect.signature(function, follow_wrapped=follow_wrapped, annotation_format=Format.FORWARDREF)

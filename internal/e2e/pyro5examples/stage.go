@@ -95,8 +95,8 @@ func (s *stage) start(name, program string, args ...string) *actor {
 
 // end ends all programs, the last one first.
 func (s *stage) end() {
-	for _, v := range slices.Backward(s.actors) {
-		v.kill()
+	for _, actor := range slices.Backward(s.actors) {
+		actor.kill()
 	}
 }
 

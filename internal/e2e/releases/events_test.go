@@ -64,8 +64,8 @@ func (j failedJob) delay() time.Duration { return time.Duration(j.Delay) * time.
 func (j failedJob) failed() time.Time    { return time.Unix(j.FailedAt, 0) }
 func (j failedJob) due() time.Time       { return j.failed().Add(j.delay()) }
 
-// mayBePostponed reports whether a long delay may not have run while the fixture lay.  A cluster takes a gap
-// of more than a week for a wrong clock, and goes on with each delay where it was.
+// mayBePostponed reports whether a job may not be due yet, although its time has passed.  After a pause of
+// more than a week, a cluster assumes a wrong clock, and resumes each delay where it was.
 func (j failedJob) mayBePostponed() bool {
 	return j.delay() > storingTime && time.Since(j.failed()) > 7*24*time.Hour-time.Hour
 }

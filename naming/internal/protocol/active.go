@@ -13,9 +13,9 @@ func ActiveMarks(group string) string { return activeMarkPrefix + group + "@" }
 // GroupOfActiveMark returns the group to which a lock belongs, if the lock is an active mark.
 func GroupOfActiveMark(lock string) (group string, ok bool) {
 	rest, hasPrefix := strings.CutPrefix(lock, activeMarkPrefix)
-	before, _, hasAt := strings.CutLast(rest, "@")
+	group, _, hasAt := strings.CutLast(rest, "@")
 	if !hasPrefix || !hasAt {
 		return "", false
 	}
-	return before, true
+	return group, true
 }

@@ -206,7 +206,7 @@ class RecordClass:
     def required_attributes(self) -> list[str]:
         """The part of ``assigned`` that every writer of the same class has recorded.
 
-        Stored data: releases up to 0.10 did not search comprehensions before Python 3.12, nor joined instructions.
+        Stored data: what releases up to 0.10 have recorded depends on their version of Python.
         """
         return sorted(_assigned_by_constructor(self.cls, everywhere=False).intersection(self.assigned))
 
@@ -462,7 +462,10 @@ def _assigned_by_constructor(cls: type, everywhere: bool = True) -> set[str]:
 
 
 def _offsets_that_releases_miss(code: types.CodeType) -> set[int]:
-    """Return those in the loops of comprehensions, and those after a load that is joined to a store."""
+    """Return the offsets of the instructions that releases up to 0.10 overlook under some versions of Python.
+
+    They are those in a comprehension, and each one that follows a STORE_FAST_LOAD_FAST.
+    """
     offsets, has_begun = set[int](), False
     for step in dis.get_instructions(code):
         if step.opname == "STORE_FAST_LOAD_FAST":

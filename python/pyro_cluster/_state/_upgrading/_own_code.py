@@ -22,13 +22,15 @@ _USE_ALL_DEFAULTS = ("__init__", "__class__", "__dataclass_fields__", "model_fie
 _OPPOSITES = {"TRUE": "FALSE", "FALSE": "TRUE", "NONE": "NOT_NONE", "NOT_NONE": "NONE"}
 
 Checksums = dict[str, list[int]]
-"""By name, the checksums of the functions that have it. The hooks have one together."""
+"""The checksums of functions, by name. Several functions may have the same name."""
+
+_HOOKS = "hooks()"  # The hooks are always compared, under this key, even if they were renamed.
 
 
 def are_alike(one: Checksums | None, other: Checksums | None) -> bool:
     """Compare the code that two versions share.
 
-    The environment and the way of starting decide which helpers are found, so one that only either has does not count.
+    Which helpers are found depends on the environment, so a helper that only one version has does not count.
     A call that was added or removed still shows in the checksum of its caller.
     """
     if one is None or other is None:
@@ -56,8 +58,8 @@ class OwnCode:
     def checksums(self) -> Checksums:
         """Return numbers that are the same in each process under one minor version of Python."""
         words = {each: _words(written_code(each), each.__doc__) for each in self.functions}
-        undecorated = ([*_functions_in(hook)][-1] for hook in self._hooks)
-        texts = [("hooks()", " ".join(words.get(hook, "") for hook in undecorated))]
+        undecorated = (list(_functions_in(hook))[-1] for hook in self._hooks)
+        texts = [(_HOOKS, " ".join(words.get(hook, "") for hook in undecorated))]
         texts += ((written_code(each).co_name, words[each]) for each in words if not self._is_generated(each))
         found: Checksums = {}
         for name, text in sorted(set(texts)):
