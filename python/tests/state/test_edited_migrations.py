@@ -99,6 +99,12 @@ def test_method_with_the_name_of_another_object_s_method_is_no_part_of_the_migra
         assert deploy(second("a", members=members)) == {"new": 3}
 
 
+def test_method_of_a_named_class_with_the_name_of_a_method_of_dict_may_change(deploy):
+    for result in 1, 2:
+        helpers = f"class Address:\n    def update(self): return {result}"
+        assert deploy(second("Address() and a", helpers)) == {"new": 3}
+
+
 def test_fields_may_be_added_while_the_migration_calls_the_constructor(deploy):
     deploy(BY_CONSTRUCTOR.format("limit: int = 0"))
     assert deploy(BY_CONSTRUCTOR.format("limit: int = 0; memo: str = ''")) == {"old": 3, "limit": 0, "memo": ""}

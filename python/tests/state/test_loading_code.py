@@ -93,3 +93,11 @@ def test_negative_flag_of_an_older_python_is_no_change(mapping, monkeypatch):
         state = Deployment(source, mapping).write("shop.accounts[0] = Right.READ")
     assert b"ALL=-1" in state
     assert Deployment(source, mapping, state).read("shop.accounts[0].name") == "READ"
+
+
+@pytest.mark.parametrize("base", ["Flag", "IntFlag"])
+def test_stored_negative_flag_loads_as_its_member_although_bits_are_unused(mapping, base):
+    source = f"import enum\nclass Right(enum.{base}):\n    READ, DELETE, ALL = 1, 8, -1\n"
+    as_older_python = "Right._value2member_map_[-1] = Right.ALL\nRight.ALL._value_ = -1\n"
+    state = Deployment(source + as_older_python, mapping).write("shop.accounts[0] = Right.ALL")
+    assert Deployment(source, mapping, state).read("shop.accounts[0] is Right.ALL")

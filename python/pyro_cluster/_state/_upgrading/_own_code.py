@@ -132,6 +132,8 @@ class OwnCode:
             scopes, owner = [vars(base) for base in holder.__mro__], holder
         elif isinstance(holder, types.ModuleType) and not is_library(holder.__name__):
             scopes = [vars(holder)]
+        elif hasattr(dict, name):  # The holder is most likely the state, as in ``vars(self).update(state)``.
+            return None
         else:
             # The holder may be an instance of a class that the code has named, as in ``Migration().run(state)``.
             for cls in [each for each in self.classes if each is not self._class]:

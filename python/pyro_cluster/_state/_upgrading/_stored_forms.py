@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import enum
+import functools
 import inspect
+import operator
 from collections.abc import Collection
 from pickle import UnpicklingError
 from typing import Any
@@ -161,16 +163,23 @@ def check_enum(now: RecordClass, written: Definition) -> None:
     before = dict(member.split("=", 1) for member in old)
     today = dict(member.split("=", 1) for member in now.layout)
     for name, value in before.items():
-        if today.get(name, value) != value and not _is_negative_spelling(now.cls, name, value):
+        if today.get(name, value) != value and not _adopt_negative_flag(now.cls, name, value):
             raise UnpicklingError(f"{now.name}.{name} is stored as {value}, but is {today[name]}: keep its value")
 
 
-def _is_negative_spelling(cls: Any, name: str, value: str) -> bool:
-    """Stored data: before Python 3.15, a flag such as ``ALL = -1`` kept its negative value."""
-    try:
-        return issubclass(cls, enum.Flag) and int(value) < 0 and cls(int(value)) is cls[name]
-    except ValueError:
+def _adopt_negative_flag(cls: Any, name: str, stored: str) -> bool:
+    """Let the negative value of a flag load as its member again, and report whether it stands for the same bits.
+
+    Stored data: before Python 3.15, a member such as ``ALL = -1`` kept its negative value.
+    """
+    if not issubclass(cls, enum.Flag) or not stored.startswith("-"):
         return False
+    member, value = cls[name], int(stored)
+    all_bits = functools.reduce(operator.or_, (each.value for each in cls.__members__.values()))
+    if value & all_bits != member.value:
+        return False
+    cls._value2member_map_[value] = member
+    return True
 
 
 def check_rename(cls: type, vanished: Collection[str], appeared: Collection[str]) -> None:
