@@ -11,9 +11,17 @@ import (
 )
 
 // Bind binds the positional and keyword arguments of a call to m's parameters, with the TypeErrors
-// of CPython (ceval.c, initialize_locals; self is not counted).  It returns args itself if they
-// already match.
+// of CPython (ceval.c, initialize_locals; self is not counted).  If the Go types of the parameters
+// are known, it also applies [python.PrepareArgument].  It does not change args, but may return it.
 func (m *Method) Bind(args []any, kwargs map[string]any) ([]any, error) {
+	values, err := m.bind(args, kwargs)
+	if err != nil {
+		return nil, err
+	}
+	return m.prepareAll(values)
+}
+
+func (m *Method) bind(args []any, kwargs map[string]any) ([]any, error) {
 	if len(kwargs) == 0 && (len(args) == len(m.Params) || (len(args) > len(m.Params) && m.Variadic)) {
 		if m.Kwargs {
 			args = append(args[:len(args):len(args)], python.Kwargs{})

@@ -103,10 +103,11 @@ func (b *boundMethod) call(ctx context.Context, args []any) (any, error) {
 
 // callEncoded is like call, for arguments that are still in MessagePack.  A scalar that has exactly
 // its parameter's type is not boxed.  Other arguments are decoded and converted as in call.
-func (b *boundMethod) callEncoded(ctx context.Context, args *Decoder, result *Encoder) error {
+func (b *boundMethod) callEncoded(ctx context.Context, m *Method, args *Decoder, result *Encoder) error {
 	f := b.newFrame(ctx)
 	defer f.free()
 	f.scalars = slices.Grow(f.scalars, len(b.scalars))[:len(b.scalars)]
+	var mismatch error // The errors of decodeArgument come first, as those of Bind do for call.
 	for i, field := range b.scalars {
 		if field != nil {
 			to := field(&f.scalars[i])
@@ -116,13 +117,16 @@ func (b *boundMethod) callEncoded(ctx context.Context, args *Decoder, result *En
 				continue
 			}
 		}
-		arg, err := args.next(nil)
+		arg, err := m.decodeArgument(i, args)
 		if err != nil {
-			return python.ValueError.New("%v", err)
-		}
-		if err := b.push(f, i, arg); err != nil {
 			return err
 		}
+		if mismatch == nil {
+			mismatch = b.push(f, i, arg)
+		}
+	}
+	if mismatch != nil {
+		return mismatch
 	}
 	value, err := b.results(b.fn.Call(f.in))
 	if err == nil {

@@ -163,13 +163,33 @@ func (d *Decoder) Value(out any) {
 			return
 		}
 	default:
-		err = python.ConvertInto(out, v)
+		err = d.convertArgument(out, v)
 	}
 	if err != nil {
 		d.fail(err)
 		return
 	}
 	d.Pos++
+}
+
+// convertArgument stores an argument in out.  Boxed values are not prepared here: either
+// [Method.Bind] has done that, or they come from a replica's log.
+func (d *Decoder) convertArgument(out, value any) (err error) {
+	if d.Method.types != nil && !d.boxed && out != nil {
+		if value, err = python.PrepareArgument(pointee(out), value); err != nil {
+			return err
+		}
+	}
+	return python.ConvertInto(out, value)
+}
+
+// pointee returns the type of the variable that out points to.
+func pointee(out any) reflect.Type {
+	t := reflect.TypeOf(out)
+	if t.Kind() != reflect.Pointer {
+		return t // ConvertInto reports that.
+	}
+	return t.Elem()
 }
 
 // scalar is the fast path of Value for basic types.  It reads nothing and returns false unless the

@@ -40,6 +40,9 @@ func describe(obj any, opts Options, made bool) (*Servant, error) {
 		s = &Servant{s.Class, s.Doc, slices.Clone(s.Methods), slices.Clone(s.Attributes), s.Interface}
 		for i := range s.Methods {
 			s.Methods[i].bound = nil // a caller of Describe may have changed Func since
+			if err := s.Methods[i].takeTypes(); err != nil {
+				return nil, fmt.Errorf("core: register %s: %w", s.Class, err)
+			}
 		}
 	}
 	if err := s.check(); err != nil {

@@ -5,7 +5,6 @@ import (
 	"reflect"
 	"sync/atomic"
 
-	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/errcode"
 )
 
@@ -81,9 +80,9 @@ func (m *Method) intercept(f interceptor) {
 func (m *Method) runIntercepted(ctx context.Context, args *Decoder, result *Encoder) error {
 	values := make([]any, len(m.Params))
 	for i := range values {
-		value, err := args.next(nil)
+		value, err := m.decodeArgument(i, args)
 		if err != nil {
-			return python.ValueError.New("%v", err)
+			return err
 		}
 		values[i] = value
 	}

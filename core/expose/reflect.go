@@ -90,19 +90,12 @@ func addMethods(s *Servant, v reflect.Value, opts Options, made bool) error {
 func reflectMethod(receiver, fn reflect.Value, name string, params []string) (Method, error) {
 	t := fn.Type()
 	b := &boundMethod{name: name, params: params, receiver: receiver, fn: fn, variadic: t.IsVariadic(), returnCount: t.NumOut()}
-	for i := 1; i < t.NumIn(); i++ {
-		in := t.In(i)
-		if i == 1 && in == contextType {
-			b.takesCtx = true
-			continue
-		}
-		if b.variadic && i == t.NumIn()-1 {
-			in = in.Elem()
-		}
+	b.takesCtx = t.NumIn() > 1 && t.In(1) == contextType
+	b.types = parameterTypes(t)
+	for _, in := range b.types {
 		if !isValueType(in) {
 			return Method{}, fmt.Errorf("a parameter of type %s cannot be sent", in)
 		}
-		b.types = append(b.types, in)
 		b.scalars = append(b.scalars, scalarFields[in])
 	}
 	if n := t.NumOut(); n > 0 && t.Out(n-1) == errorType {
@@ -121,7 +114,7 @@ func reflectMethod(receiver, fn reflect.Value, name string, params []string) (Me
 		}
 	}
 	b.ordered = slices.ContainsFunc(b.types, python.KeepsOrder)
-	m := Method{Name: name, Variadic: b.variadic, Streams: b.streams, Ordered: b.ordered, Func: b.call, code: fn.Pointer()}
+	m := Method{Name: name, Variadic: b.variadic, Streams: b.streams, Ordered: b.ordered, Func: b.call, types: b.types, code: fn.Pointer()}
 	count := len(b.types)
 	switch {
 	case b.variadic:
@@ -266,7 +259,7 @@ func (f *objectField) write(_ context.Context, value any) error {
 	var converted reflect.Value
 	if value == nil && v.Kind() != reflect.Pointer && v.Kind() != reflect.Interface {
 		err = python.Mismatch(v, value) // even for a map, since methods could not write to a nil one
-	} else {
+	} else if value, err = python.PrepareArgument(v.Type(), value); err == nil {
 		converted, err = convertArg(v.Type(), value)
 	}
 	if err != nil {

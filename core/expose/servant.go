@@ -3,6 +3,7 @@ package expose
 import (
 	"context"
 	"fmt"
+	"reflect"
 	"runtime"
 	"strings"
 	"unicode"
@@ -65,6 +66,12 @@ type Method struct {
 	// Signature and Doc are for introspection, see [Details].  An empty Signature is derived from
 	// Params.
 	Signature, Doc string
+	// Like may be the expression of the Go method that this one stands for, such as Calculator.Add.
+	// It is never called.  Its parameters get the rules of [python.PrepareArgument], as those of a
+	// Go value's methods do.  Generated skeletons set it.
+	Like any
+
+	types []reflect.Type // of the Go method's parameters, see parameterTypes; nil if they are unknown
 
 	code uintptr // entry point of the Go method, if Func or Direct only wraps it
 
@@ -105,7 +112,7 @@ func (m *Method) RunEncoded(ctx context.Context, args *Decoder, result *Encoder)
 	if m.isIntercepted {
 		return m.runIntercepted(ctx, args, result)
 	}
-	return m.bound.callEncoded(ctx, args, result)
+	return m.bound.callEncoded(ctx, m, args, result)
 }
 
 // Place returns the source location of the method as a line of a traceback.  It stands in for the

@@ -78,6 +78,7 @@ func CalculatorServant(impl Calculator) *expose.Servant {
 		{
 			Name:      "add",
 			Signature: "(*terms: float) -> float",
+			Like:      Calculator.Add,
 			Doc:       "Add returns the sum of all terms.",
 			Variadic:  true,
 			Direct: func(ctx context.Context, args *expose.Decoder, result *expose.Encoder) error {
@@ -99,6 +100,7 @@ func CalculatorServant(impl Calculator) *expose.Servant {
 		{
 			Name:      "divide",
 			Signature: "(dividend: int, divisor: int) -> tuple[int, int]",
+			Like:      Calculator.Divide,
 			Doc:       "Divide returns how often the divisor is in the dividend, and what remains.  It is a\nZeroDivisionError if the divisor is 0.",
 			Params:    []expose.Param{{Name: "dividend"}, {Name: "divisor"}},
 			Direct: func(ctx context.Context, args *expose.Decoder, result *expose.Encoder) error {
@@ -120,6 +122,7 @@ func CalculatorServant(impl Calculator) *expose.Servant {
 		{
 			Name:      "history",
 			Signature: "(limit: int) -> list[Entry]",
+			Like:      Calculator.History,
 			Doc:       "History returns the last calculations, the latest first, up to limit.",
 			Params:    []expose.Param{{Name: "limit"}},
 			Contract:  expose.ReadOnly,
@@ -139,6 +142,7 @@ func CalculatorServant(impl Calculator) *expose.Servant {
 		{
 			Name:      "clear",
 			Signature: "() -> None",
+			Like:      Calculator.Clear,
 			Doc:       "Clear forgets the history.  Nobody waits for it.",
 			Oneway:    true,
 			Direct: func(ctx context.Context, _ *expose.Decoder, _ *expose.Encoder) error {

@@ -382,7 +382,7 @@ func (w *goWriter) servant() {
 }
 
 func (w *goWriter) servantMethod(m *method, signature string) {
-	w.f("{\nName: %q,\nSignature: %q,\n", m.name, signature)
+	w.f("{\nName: %q,\nSignature: %q,\nLike: %s.%s,\n", m.name, signature, w.s.name, m.goName)
 	if m.doc != "" {
 		w.f("Doc: %q,\n", strings.TrimSpace(m.doc))
 	}

@@ -84,6 +84,7 @@ func benchServant(impl bench) *expose.Servant {
 		{
 			Name:      "add",
 			Signature: "(a: int, b: int) -> int",
+			Like:      bench.Add,
 			Params:    []expose.Param{{Name: "a"}, {Name: "b"}},
 			Direct: func(ctx context.Context, args *expose.Decoder, result *expose.Encoder) error {
 				a := args.Int64()
@@ -102,6 +103,7 @@ func benchServant(impl bench) *expose.Servant {
 		{
 			Name:      "text",
 			Signature: "(s: str) -> str",
+			Like:      bench.EchoString,
 			Params:    []expose.Param{{Name: "s"}},
 			Direct: func(ctx context.Context, args *expose.Decoder, result *expose.Encoder) error {
 				s := args.String()
@@ -119,6 +121,7 @@ func benchServant(impl bench) *expose.Servant {
 		{
 			Name:      "blob",
 			Signature: "(p: bytes) -> bytes",
+			Like:      bench.EchoBytes,
 			Params:    []expose.Param{{Name: "p"}},
 			Direct: func(ctx context.Context, args *expose.Decoder, result *expose.Encoder) error {
 				p := args.Bytes()
@@ -136,6 +139,7 @@ func benchServant(impl bench) *expose.Servant {
 		{
 			Name:      "note",
 			Signature: "(v: int) -> None",
+			Like:      bench.Note,
 			Params:    []expose.Param{{Name: "v"}},
 			Oneway:    true,
 			Direct: func(ctx context.Context, args *expose.Decoder, _ *expose.Encoder) error {
@@ -149,6 +153,7 @@ func benchServant(impl bench) *expose.Servant {
 		{
 			Name:      "received",
 			Signature: "() -> int",
+			Like:      bench.Received,
 			Direct: func(ctx context.Context, _ *expose.Decoder, result *expose.Encoder) error {
 				value, err := impl.Received(ctx)
 				if err != nil {

@@ -434,6 +434,7 @@ func KindsServant(impl Kinds) *expose.Servant {
 		{
 			Name:      "basic",
 			Signature: "(b: bool, i: int, i64: int, u64: int, f: float, s: str, p: bytes) -> tuple[bool, int, int, int, float, str, bytes]",
+			Like:      Kinds.Basic,
 			Doc:       "Basic echoes basic types.",
 			Params:    []expose.Param{{Name: "b"}, {Name: "i"}, {Name: "i64"}, {Name: "u64"}, {Name: "f"}, {Name: "s"}, {Name: "p"}},
 			Contract:  expose.ReadOnly,
@@ -466,6 +467,7 @@ func KindsServant(impl Kinds) *expose.Servant {
 		{
 			Name:      "small",
 			Signature: "(i8: int, i16: int, i32: int, u: int, u8: int, u16: int, u32: int, f32: float, c: complex, r: int) -> tuple[int, int, int, int, int, int, int, float, complex, int]",
+			Like:      Kinds.Small,
 			Params:    []expose.Param{{Name: "i8"}, {Name: "i16"}, {Name: "i32"}, {Name: "u"}, {Name: "u8"}, {Name: "u16"}, {Name: "u32"}, {Name: "f32"}, {Name: "c"}, {Name: "r"}},
 			Direct: func(ctx context.Context, args *expose.Decoder, result *expose.Encoder) error {
 				var i8 int8
@@ -512,6 +514,7 @@ func KindsServant(impl Kinds) *expose.Servant {
 		{
 			Name:      "named",
 			Signature: "(id: str, alias: int, level: str, wait: float, at: datetime.datetime | str, big: int | None) -> tuple[str, int, str, float, datetime.datetime | str, int | None]",
+			Like:      Kinds.Named,
 			Doc:       "Named echoes types with names.",
 			Params:    []expose.Param{{Name: "id"}, {Name: "alias"}, {Name: "level"}, {Name: "wait"}, {Name: "at"}, {Name: "big"}},
 			Direct: func(ctx context.Context, args *expose.Decoder, result *expose.Encoder) error {
@@ -546,6 +549,7 @@ func KindsServant(impl Kinds) *expose.Servant {
 		{
 			Name:      "composed",
 			Signature: "(list: list[int], table: dict[str, list[float]], pair: list[str], any: Any, item: Item, next: Item | None) -> Item | None",
+			Like:      Kinds.Composed,
 			Params:    []expose.Param{{Name: "list"}, {Name: "table"}, {Name: "pair"}, {Name: "any"}, {Name: "item"}, {Name: "next"}},
 			Direct: func(ctx context.Context, args *expose.Decoder, result *expose.Encoder) error {
 				var list []int
@@ -574,6 +578,7 @@ func KindsServant(impl Kinds) *expose.Servant {
 		{
 			Name:      "generic",
 			Signature: "(pair: Pair) -> Pair_",
+			Like:      Kinds.Generic,
 			Params:    []expose.Param{{Name: "pair"}},
 			Direct: func(ctx context.Context, args *expose.Decoder, result *expose.Encoder) error {
 				var pair Pair[ID, int]
@@ -592,6 +597,7 @@ func KindsServant(impl Kinds) *expose.Servant {
 		{
 			Name:      "odd",
 			Signature: "(odd: Odd) -> Odd",
+			Like:      Kinds.Odd,
 			Params:    []expose.Param{{Name: "odd"}},
 			Direct: func(ctx context.Context, args *expose.Decoder, result *expose.Encoder) error {
 				var odd Odd
@@ -610,6 +616,7 @@ func KindsServant(impl Kinds) *expose.Servant {
 		{
 			Name:      "core",
 			Signature: "(uri: Pyro5.api.URI, tuple: tuple[Any, ...], set: set[Any], date: datetime.date | str) -> datetime.date | str",
+			Like:      Kinds.Core,
 			Params:    []expose.Param{{Name: "uri"}, {Name: "tuple"}, {Name: "set"}, {Name: "date"}},
 			Direct: func(ctx context.Context, args *expose.Decoder, result *expose.Encoder) error {
 				var uri python.URI
@@ -634,6 +641,7 @@ func KindsServant(impl Kinds) *expose.Servant {
 		{
 			Name:      "failure",
 			Signature: "(err: Exception | None) -> Exception | None",
+			Like:      Kinds.Failure,
 			Params:    []expose.Param{{Name: "err"}},
 			Direct: func(ctx context.Context, args *expose.Decoder, result *expose.Encoder) error {
 				var err_ error
@@ -652,6 +660,7 @@ func KindsServant(impl Kinds) *expose.Servant {
 		{
 			Name:      "variadic",
 			Signature: "(prefix: str, *values: int) -> int",
+			Like:      Kinds.Variadic,
 			Params:    []expose.Param{{Name: "prefix"}},
 			Variadic:  true,
 			Direct: func(ctx context.Context, args *expose.Decoder, result *expose.Encoder) error {
@@ -674,6 +683,7 @@ func KindsServant(impl Kinds) *expose.Servant {
 		{
 			Name:      "variadic_items",
 			Signature: "(*items: Point) -> int",
+			Like:      Kinds.VariadicItems,
 			Variadic:  true,
 			Direct: func(_ context.Context, args *expose.Decoder, result *expose.Encoder) error {
 				var items []shapes.Point
@@ -696,6 +706,7 @@ func KindsServant(impl Kinds) *expose.Servant {
 		{
 			Name:      "nothing",
 			Signature: "() -> None",
+			Like:      Kinds.Nothing,
 			Doc:       "Nothing has neither parameters nor results nor a context.",
 			Direct: func(_ context.Context, _ *expose.Decoder, _ *expose.Encoder) error {
 				return impl.Nothing()
@@ -704,6 +715,7 @@ func KindsServant(impl Kinds) *expose.Servant {
 		{
 			Name:      "notify",
 			Signature: "(text: str) -> None",
+			Like:      Kinds.Notify,
 			Doc:       "Notify does not wait.",
 			Params:    []expose.Param{{Name: "text"}},
 			Oneway:    true,
@@ -718,6 +730,7 @@ func KindsServant(impl Kinds) *expose.Servant {
 		{
 			Name:      "unnamed",
 			Signature: "(arg1: int, arg2: str, /) -> str",
+			Like:      Kinds.Unnamed,
 			Doc:       "Unnamed has parameters without names.",
 			Params:    []expose.Param{{}, {}},
 			Direct: func(ctx context.Context, args *expose.Decoder, result *expose.Encoder) error {
@@ -737,6 +750,7 @@ func KindsServant(impl Kinds) *expose.Servant {
 		{
 			Name:      "builtins",
 			Signature: "(len: int, max: int, append: int) -> int",
+			Like:      Kinds.Builtins,
 			Doc:       "Builtins has parameters that are called like functions of Go, which does not matter but for one.",
 			Params:    []expose.Param{{Name: "len"}, {Name: "max"}, {Name: "append"}},
 			Direct: func(_ context.Context, args *expose.Decoder, result *expose.Encoder) error {
@@ -757,6 +771,7 @@ func KindsServant(impl Kinds) *expose.Servant {
 		{
 			Name:      "count",
 			Signature: "(from_: int, to: int) -> Iterator[int]",
+			Like:      Kinds.Count,
 			Doc:       "Count is an item stream; what it yields may fail to come.",
 			Params:    []expose.Param{{Name: "from_"}, {Name: "to"}},
 			Streams:   true,
@@ -773,6 +788,7 @@ func KindsServant(impl Kinds) *expose.Servant {
 		{
 			Name:      "parts",
 			Signature: "(*items: Item) -> Iterator[Item | None]",
+			Like:      Kinds.Parts,
 			Doc:       "Parts is one without a context.",
 			Variadic:  true,
 			Streams:   true,
@@ -793,6 +809,7 @@ func KindsServant(impl Kinds) *expose.Servant {
 		{
 			Name:      "blank",
 			Signature: "(arg1: int, /, text: str) -> str",
+			Like:      Kinds.Blank,
 			Params:    []expose.Param{{}, {Name: "text"}},
 			Direct: func(ctx context.Context, args *expose.Decoder, result *expose.Encoder) error {
 				arg1 := args.Int()
@@ -811,6 +828,7 @@ func KindsServant(impl Kinds) *expose.Servant {
 		{
 			Name:      "by_keyword",
 			Signature: "(user_id: int, url_path: str) -> str",
+			Like:      Kinds.Keywords,
 			Doc:       "Keywords sends its arguments by name.",
 			Params:    []expose.Param{{Name: "user_id"}, {Name: "url_path"}},
 			Direct: func(ctx context.Context, args *expose.Decoder, result *expose.Encoder) error {
@@ -830,6 +848,7 @@ func KindsServant(impl Kinds) *expose.Servant {
 		{
 			Name:      "options",
 			Signature: "(name: str, **more: Any) -> dict[str, Any]",
+			Like:      Kinds.Options,
 			Doc:       "Options takes keyword arguments of any name.",
 			Params:    []expose.Param{{Name: "name"}},
 			Kwargs:    true,
@@ -850,6 +869,7 @@ func KindsServant(impl Kinds) *expose.Servant {
 		{
 			Name:      "anything",
 			Signature: "(*kwargs: Any, **kwargs_: Any) -> list[Any]",
+			Like:      Kinds.Anything,
 			Doc:       "Anything takes any arguments; keywords are the last one then.",
 			Variadic:  true,
 			Kwargs:    true,
@@ -878,6 +898,7 @@ func KindsServant(impl Kinds) *expose.Servant {
 		{
 			Name:      "sorted",
 			Signature: "(d: dict[Any, Any]) -> dict[Any, Any]",
+			Like:      Kinds.Sorted,
 			Doc:       "Sorted keeps the order of dicts.",
 			Params:    []expose.Param{{Name: "d"}},
 			Ordered:   true,
@@ -899,6 +920,7 @@ func KindsServant(impl Kinds) *expose.Servant {
 		{
 			Name:      "collisions",
 			Signature: "(p: int, call: int, err: int, args: int, result: int, impl: int, core: int, string: int, time: int, ctx: str, kinds: list[str], shapes: Point, class_: bool, self_: bool) -> int",
+			Like:      Kinds.Collisions,
 			Doc:       "Collisions has parameters that are called like what is around them.",
 			Params:    []expose.Param{{Name: "p"}, {Name: "call"}, {Name: "err"}, {Name: "args"}, {Name: "result"}, {Name: "impl"}, {Name: "core"}, {Name: "string"}, {Name: "time"}, {Name: "ctx"}, {Name: "kinds"}, {Name: "shapes"}, {Name: "class_"}, {Name: "self_"}},
 			Direct: func(ctx context.Context, args *expose.Decoder, result *expose.Encoder) error {
@@ -933,6 +955,7 @@ func KindsServant(impl Kinds) *expose.Servant {
 		{
 			Name:      "put",
 			Signature: "(key: str, *values: str) -> None",
+			Like:      Kinds.Put,
 			Doc:       "Put puts.",
 			Params:    []expose.Param{{Name: "key"}},
 			Variadic:  true,
@@ -955,6 +978,7 @@ func KindsServant(impl Kinds) *expose.Servant {
 		{
 			Name:      "http_get2",
 			Signature: "(user_id: int) -> int",
+			Like:      Kinds.HTTPGet2,
 			Doc:       "HTTPGet2 has a name with capitals.",
 			Params:    []expose.Param{{Name: "user_id"}},
 			Direct: func(ctx context.Context, args *expose.Decoder, result *expose.Encoder) error {
@@ -973,6 +997,7 @@ func KindsServant(impl Kinds) *expose.Servant {
 		{
 			Name:      "close",
 			Signature: "() -> None",
+			Like:      Kinds.Close,
 			Direct: func(_ context.Context, _ *expose.Decoder, _ *expose.Encoder) error {
 				return impl.Close()
 			},
@@ -980,6 +1005,7 @@ func KindsServant(impl Kinds) *expose.Servant {
 		{
 			Name:      "move",
 			Signature: "(target: Point) -> Point",
+			Like:      Kinds.MoveTo,
 			Doc:       "MoveTo moves to a point, relative to the one before it.",
 			Params:    []expose.Param{{Name: "target"}},
 			Contract:  expose.Idempotent,

@@ -63,6 +63,7 @@ func shelfServant(impl shelf) *expose.Servant {
 		{
 			Name:      "list",
 			Signature: "(int: builtins.int) -> builtins.list[str]",
+			Like:      shelf.List,
 			Params:    []expose.Param{{Name: "int"}},
 			Direct: func(_ context.Context, args *expose.Decoder, result *expose.Encoder) error {
 				int_ := args.Int()
@@ -80,6 +81,7 @@ func shelfServant(impl shelf) *expose.Servant {
 		{
 			Name:      "int",
 			Signature: "() -> builtins.int",
+			Like:      shelf.Int,
 			Direct: func(_ context.Context, _ *expose.Decoder, result *expose.Encoder) error {
 				value, err := impl.Int()
 				if err != nil {
@@ -92,6 +94,7 @@ func shelfServant(impl shelf) *expose.Servant {
 		{
 			Name:      "dict",
 			Signature: "() -> builtins.dict[str, builtins.int]",
+			Like:      shelf.Dict,
 			Direct: func(_ context.Context, _ *expose.Decoder, result *expose.Encoder) error {
 				value, err := impl.Dict()
 				if err != nil {
