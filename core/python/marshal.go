@@ -47,6 +47,7 @@ const (
 	marshalSmallTuple    = ')' // uint8 length
 	marshalList          = '['
 	marshalDict          = '{'
+	marshalFrozenDict    = '}' // since Python 3.15
 	marshalSet           = '<'
 	marshalFrozenSet     = '>'
 	marshalRef           = 'r' // uint32 index
@@ -486,7 +487,7 @@ func (r *marshalReader) container(code byte, depth int) (any, error) {
 	case marshalTuple, marshalList, marshalSet, marshalFrozenSet:
 		n, err := r.long()
 		return r.members(container(bytes.IndexByte(marshalContainers, code)), n, err, depth)
-	case marshalDict:
+	case marshalDict, marshalFrozenDict:
 		return r.dict(depth)
 	}
 	if code == marshalSlice {

@@ -130,6 +130,8 @@ class _Reader:
             case "{":
                 container.value = {}
                 container.filling = self._fill_dict(container.value)
+            case "}":
+                container.filling = self._fill_frozendict()
             case "<":
                 container.filling = _fill(set, self._uint32())
             case ">":
@@ -159,7 +161,7 @@ class _Reader:
             raise ValueError(f"a reference to value {index} of {len(self._referenced)}")
         target = self._referenced[index]
         if target.value is _UNFINISHED:
-            raise ValueError("a reference to a tuple or set from within itself")
+            raise ValueError("a reference to a tuple, set or frozendict from within itself")
         if target.is_open:
             self._has_cycle = True
             self._grow(1)
@@ -188,6 +190,10 @@ class _Reader:
             items[key] = yield
         self.position += 1
         return items
+
+    def _fill_frozendict(self) -> _Filling:
+        items = yield from self._fill_dict({})
+        return frozendict(items)
 
     def _take(self, length: int) -> memoryview:
         start = self.position

@@ -70,6 +70,20 @@ def test_formats_that_this_python_may_not_write():
     assert parse(b":i\x01\0\0\0NT") == slice(1, None, True)
 
 
+def test_frozendict():
+    shared = frozendict(calls=[5])
+    value = {"limits": shared, "again": shared, frozendict({1: 2}): frozendict()}
+    read = parse(marshal.dumps(value))
+    assert read == value
+    assert type(read["limits"]) is frozendict
+    assert read["again"] is read["limits"]
+
+
+def test_frozendict_within_itself_is_refused():
+    with pytest.raises(ValueError, match="within itself"):
+        parse(b"\xfdNr\0\0\0\0" + b"0")
+
+
 @pytest.mark.parametrize("buffer", [bytes, bytearray, memoryview])
 def test_any_buffer_is_read_and_trailing_bytes_are_ignored(buffer):
     assert_read_alike(buffer(marshal.dumps([b"a", "b"]) + b"rest"))
