@@ -11,6 +11,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/agents/internal/sandbox"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/jsonext"
 )
 
 // invocation is the [sandbox.World] of one visit of an agent.  It belongs to one goroutine.
@@ -54,7 +55,13 @@ func (e *invocation) Call(ctx context.Context, object, method string, args []byt
 	if err := c.Call(number.Context(ctx), method, &result, list...); err != nil {
 		return nil, err
 	}
-	return python.JSON{}.AppendValue(nil, result)
+	return toJSON(result)
+}
+
+// toJSON encodes a value for an agent.  The agent's parser may accept nothing but valid JSON.
+func toJSON(value any) ([]byte, error) {
+	text, err := python.JSON{}.AppendValue(nil, value)
+	return jsonext.QuoteNonFinite(text), err
 }
 
 // maxCalls is how many calls of a method an agent can make in one step.

@@ -142,7 +142,7 @@ func stateOf(v any) ([]byte, error) {
 	if v == nil {
 		return nil, nil
 	}
-	b, err := python.JSON{}.AppendValue(nil, v)
+	b, err := toJSON(v)
 	if err != nil {
 		return nil, python.ValueError.New("the state is no JSON: %v", err)
 	}
@@ -220,7 +220,7 @@ func (h *Host) call(ctx context.Context, args []any) (any, error) {
 	if r == nil {
 		return nil, python.RuntimeError.New("the agent %v has ended", args[0])
 	}
-	called, err := python.JSON{}.AppendValue(nil, map[string]any{"method": args[1], "args": args[2]})
+	called, err := toJSON(map[string]any{"method": args[1], "args": args[2]})
 	if err != nil {
 		return nil, python.ValueError.New("the arguments are no JSON: %v", err)
 	}

@@ -45,6 +45,7 @@ func newCall(e *env.Env) *cobra.Command {
 		Use:   "call OBJECT METHOD [ARG...]",
 		Short: "Call a method of an object or of an object group",
 		Long: `call calls a method and prints the result.  Strings are printed as they are, and other values as JSON.  The items of a stream are printed as they arrive.
+In JSON, NaN and the infinities are the strings "NaN", "Infinity" and "-Infinity".
 
 OBJECT is a URI:
   PYRONAME:bank                     a name or an object group, looked up on the nodes in --ns

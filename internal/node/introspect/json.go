@@ -63,9 +63,15 @@ func withClass(class string, attrs map[string]any) any {
 	return m
 }
 
+// jsonFloat returns a string for a number that JSON lacks, spelled as in the JSON of protobuf.
 func jsonFloat(f float64) any {
-	if math.IsNaN(f) || math.IsInf(f, 0) {
-		return fmt.Sprint(f)
+	switch {
+	case math.IsNaN(f):
+		return "NaN"
+	case math.IsInf(f, 1):
+		return "Infinity"
+	case math.IsInf(f, -1):
+		return "-Infinity"
 	}
 	return f
 }
