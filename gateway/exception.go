@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/jsonext"
 )
 
 // libraryMark is the attribute by which a Python server marks the exception of a library.  Its
@@ -23,7 +24,7 @@ func exceptionJSON(e *python.Exception) []byte {
 	if err != nil { // an argument of a type that JSON does not have
 		text, _ = toJSON(e.Class.New("%s", e.Text()))
 	}
-	return text
+	return jsonext.QuoteNonFinite(text)
 }
 
 // publicException returns a copy of e without its traceback, or only its class if it is a library's.

@@ -14,6 +14,7 @@ func fromJSON(text []byte) (any, error) { return python.InOrder(python.JSON{}).P
 // digits, since a typed Python method may take one as a Decimal.
 func argumentsFromJSON(text []byte) (any, error) { return jsonext.ParseJSON(text) }
 
+// toJSON writes JSON as Python does.  What goes to a client must pass [jsonext.QuoteNonFinite].
 func toJSON(value any) ([]byte, error) { return python.JSON{}.AppendValue(nil, value) }
 
 // plainText returns a string unchanged, nil as "", and any other value as JSON.
@@ -28,7 +29,10 @@ func plainText(value any) string {
 	if err != nil {
 		return err.Error()
 	}
-	return string(text)
+	if _, isNumber := value.(float64); isNumber {
+		return string(text) // NaN has no quotes here, just as a string has none.
+	}
+	return string(jsonext.QuoteNonFinite(text))
 }
 
 // oneLine replaces the line breaks in JSON with spaces.  That is safe, since they occur only

@@ -9,21 +9,24 @@ import (
 
 // parseQuery reads parameters as Pyro5's gateway does with Python's urllib.parse.parse_qs.  Unlike
 // in url.ParseQuery, a semicolon and a percent sign that begins no escape stand for themselves.
-// Empty values are dropped, so the empty fields of a form are arguments that are not given.
-func parseQuery(query string) (map[string][]string, error) {
-	values := make(map[string][]string)
+// Empty values are dropped, and their names are returned in empty.
+func parseQuery(query string) (values map[string][]string, empty []string, err error) {
+	values = make(map[string][]string)
 	for pair := range strings.SplitSeq(query, "&") {
 		name, value, _ := strings.Cut(pair, "=")
+		name, value = unescape(name), unescape(value)
 		if value == "" {
+			if name != "" && utf8.ValidString(name) {
+				empty = append(empty, name)
+			}
 			continue
 		}
-		name, value = unescape(name), unescape(value)
 		if !utf8.ValidString(name) || !utf8.ValidString(value) { // Python would put in U+FFFD, and lose the text
-			return nil, errors.New("an escape is not UTF-8, perhaps Latin-1: encode text as UTF-8, and a percent sign as %25")
+			return nil, nil, errors.New("an escape is not UTF-8, perhaps Latin-1: encode text as UTF-8, and a percent sign as %25")
 		}
 		values[name] = append(values[name], value)
 	}
-	return values, nil
+	return values, empty, nil
 }
 
 func unescape(text string) string {

@@ -25,6 +25,7 @@ type request struct {
 	correlationID  [16]byte
 
 	texts  map[string][]string // arguments from the query or a form, by name
+	empty  map[string]bool     // names that had an empty value there
 	args   []any               // positional arguments from JSON
 	kwargs python.Kwargs       // keyword arguments from JSON
 }
@@ -32,12 +33,18 @@ type request struct {
 // readQuery reads a query string.  Parameters that begin with "$" are for the gateway, and the
 // others are arguments.
 func (c *request) readQuery(query string) error {
-	values, err := parseQuery(query)
+	values, empty, err := parseQuery(query)
 	if err != nil {
 		return badRequest("parameters: %v", err)
 	}
 	if c.texts == nil {
 		c.texts = make(map[string][]string, len(values))
+		c.empty = make(map[string]bool)
+	}
+	for _, name := range empty {
+		if !strings.HasPrefix(name, "$") {
+			c.empty[name] = true
+		}
 	}
 	for name, texts := range values {
 		if !strings.HasPrefix(name, "$") {
@@ -146,8 +153,10 @@ func (c *request) addKeyword(name string, arg any) error {
 // arguments returns the arguments of the call, with the keyword arguments last.  s is nil if the
 // server does not publish the method's signature.
 func (c *request) arguments(s *signature) ([]any, error) {
-	args := slices.Clip(c.args)
-	args, named := s.bind(args, c.texts)
+	if s != nil {
+		c.keepEmptyStrings(s)
+	}
+	args, named := s.bind(slices.Clip(c.args), c.texts)
 	for name, arg := range named {
 		if err := c.addKeyword(name, arg); err != nil {
 			return nil, err
@@ -159,20 +168,52 @@ func (c *request) arguments(s *signature) ([]any, error) {
 	return args, nil
 }
 
-// textArguments is the annotation that names the keyword arguments that were given as text.  A typed
-// Python method converts them by its hints, which its server does not publish.
+// isOnlyEmpty reports whether a name had an empty value, and is not given otherwise.
+func (c *request) isOnlyEmpty(name string) bool {
+	_, isText := c.texts[name]
+	_, isKeyword := c.kwargs[name]
+	return c.empty[name] && !isText && !isKeyword
+}
+
+// keepEmptyStrings gives the string parameters their empty values.  For a parameter of another type,
+// the empty field of a form is an argument that is not given.
+func (c *request) keepEmptyStrings(s *signature) {
+	for i, p := range s.params {
+		isPositional := i < len(c.args)
+		if kind, _ := splitHint(p.hint); kind == "str" && !isPositional && c.isOnlyEmpty(p.name) {
+			c.texts[p.name] = []string{""}
+		}
+	}
+}
+
+// textArguments is the annotation that names the keyword arguments that were given as text.  A server of
+// the Python package converts them by the method's hints, which it does not publish.
 const textArguments = "PCTX"
+
+// emptyArguments is the annotation that names the parameters that were left out for being empty.  A
+// server of the Python package passes "" to those that are hinted str.  Other servers ignore it.
+const emptyArguments = "PCEM"
 
 // withTextArguments returns the context for a call of a method without a known signature.
 func (c *request) withTextArguments(ctx context.Context) (context.Context, error) {
-	if len(c.texts) == 0 {
-		return ctx, nil
-	}
-	names, err := toJSON(slices.Sorted(maps.Keys(c.texts)))
+	ctx, err := withNames(ctx, textArguments, slices.Sorted(maps.Keys(c.texts)))
 	if err != nil {
 		return nil, err
 	}
-	return core.WithAnnotation(ctx, textArguments, names), nil
+	empty := slices.DeleteFunc(slices.Sorted(maps.Keys(c.empty)), func(name string) bool { return !c.isOnlyEmpty(name) })
+	return withNames(ctx, emptyArguments, empty)
+}
+
+// withNames adds an annotation with a JSON list of names, unless there are none.
+func withNames(ctx context.Context, annotation string, names []string) (context.Context, error) {
+	if len(names) == 0 {
+		return ctx, nil
+	}
+	list, err := toJSON(names)
+	if err != nil {
+		return nil, err
+	}
+	return core.WithAnnotation(ctx, annotation, list), nil
 }
 
 // correlationID returns the id that a client gives to a call, or a new one.

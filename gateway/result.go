@@ -1,11 +1,15 @@
 package gateway
 
-import "net/http"
+import (
+	"net/http"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/jsonext"
+)
 
 // sendResult sends a result that is JSON.  It is empty for a one-way call.
 func sendResult(w http.ResponseWriter, f format, result []byte) error {
 	if len(result) == 0 || f == asJSON {
-		send(w, http.StatusOK, jsonMedia, result)
+		send(w, http.StatusOK, jsonMedia, jsonext.QuoteNonFinite(result))
 		return nil
 	}
 	value, err := fromJSON(result)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/jsonext"
 )
 
 const (
@@ -195,6 +196,7 @@ func (o *itemWriter) writeLocked(format string, args ...any) error {
 
 // item sends an item, which is JSON.
 func (o *itemWriter) item(text []byte) error {
+	text = jsonext.QuoteNonFinite(text)
 	if !o.begun {
 		o.begin()
 	}

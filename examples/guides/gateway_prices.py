@@ -5,7 +5,6 @@ import pyro_cluster as pc
 CENTS = {"tea": 250, "coffee": 300}
 
 
-@pc.typed  # converts the parameters of a URL by their hints
 class Prices:
     @pc.read_only
     def total(self, item: str, count: int) -> int:
