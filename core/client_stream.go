@@ -109,11 +109,26 @@ func yieldItems[T any](ctx context.Context, s *Stream, yield func(T, error) bool
 	for {
 		var item T
 		err := s.Next(ctx, &item)
-		if err == io.EOF || !yield(item, err) || err != nil {
+		if err == io.EOF {
+			return
+		}
+		if OutcomeOf(err) == CallNotExecuted {
+			err = interruptedStream{err}
+		}
+		if !yield(item, err) || err != nil {
 			return
 		}
 	}
 }
+
+// interruptedStream is the failure of a request for an item that did not reach the server.  A loop over
+// the items cannot tell it from the failure of the call, so it must not say that the method has not run.
+type interruptedStream struct{ error }
+
+func (e interruptedStream) Unwrap() error { return e.error }
+
+// CallOutcome is what [OutcomeOf] returns for the error.
+func (interruptedStream) CallOutcome() CallOutcome { return CallUnknown }
 
 // InvokeStream returns an iterator over a call's result, which is an item stream or a list.  Each
 // use of the iterator makes the call again.  An error is the last value yielded.  Generated proxies
