@@ -145,7 +145,7 @@ def test_another_exception_does_not_carry_the_attributes_out(cluster, server, se
 def test_the_errors_of_pyro_and_of_the_application_keep_their_attributes(cluster, server):
     proxy = cluster.proxy(server.name)
     assert pytest.raises(Declined, proxy.decline).value.left == 0
-    assert pytest.raises(pc.NamingError, proxy.refuse).value.holder == "ann"
+    assert pytest.raises(pc.PyroError, proxy.refuse).value.__cause__.holder == "ann"
 
 
 def test_an_own_package_keeps_its_attributes(cluster, shared_cluster):

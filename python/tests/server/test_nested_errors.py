@@ -86,9 +86,10 @@ def test_an_error_of_the_package_does_not_say_that_the_method_did_not_run(paymen
         assert " in the remote method: " in str(nested)
 
 
-def test_an_exception_that_the_method_makes_arrives_as_itself(payments):
-    with pytest.raises(pc.NamingError, match="the method's own"):
+def test_a_naming_error_that_the_method_makes_does_not_say_so_either(payments):
+    with pytest.raises(pc.PyroError, match="NamingError in the remote method: the method's own") as raised:
         payments[0].refuse()
+    assert not isinstance(raised.value, NOTHING_RAN)
 
 
 class Ring:
