@@ -251,6 +251,7 @@ func TestGateway(t *testing.T) {
 		body        string
 		stock, ours string
 	}{
+		{"NaN", "/pyro/http.thing/nan", nil, "", "NaN", `"NaN"`},
 		{"an item stream", "/pyro/http.thing/count?to=3", nil, "", "A server error occurred.  Please contact the administrator.", "[0, 1, 2]"},
 		{"arguments in a body", "/pyro/http.thing/add", header{"Content-Type": "application/json"}, `{"args": [1], "kwargs": {"b": 2}}`, "", "3"},
 		{"text is preferred", "/pyro/http.thing/echo?message=hi", header{"Accept": "text/plain"}, "", `"hi"`, "hi"},

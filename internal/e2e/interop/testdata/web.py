@@ -27,7 +27,10 @@ class Thing:
         return a + b
 
     def values(self):
-        return {"h\u00e9": [1, 2.5, None, True], "when": datetime.datetime(2024, 1, 2, 3, 4, 5), "nan": float("nan")}
+        return {"h\u00e9": [1, 2.5, None, True], "when": datetime.datetime(2024, 1, 2, 3, 4, 5)}
+
+    def nan(self):
+        return float("nan")
 
     def fail(self):
         raise ValueError("no", 3)
