@@ -17,6 +17,7 @@ from .._io._runtime import RemoteStopIteration, run
 from ._call import OUTER_DEADLINE
 from ._connection import Connection
 from ._member import TRANSPORT_ERRORS, Member
+from ._outcome import without_naming_error
 from ._session import Session
 
 
@@ -123,7 +124,7 @@ class AsyncRemoteIterator:
         if isinstance(exception, RemoteStopIteration):
             raise StopAsyncIteration
         try:
-            raise with_remote_traceback(exception, self._member.location)
+            raise without_naming_error(with_remote_traceback(exception, self._member.location), self._member.object_id)
         finally:
             del exception  # Its traceback has this frame, and that cycle would keep the caller's locals.
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import enum
+import operator
 from collections.abc import Container
 
 from Pyro5 import errors
@@ -10,7 +11,7 @@ from Pyro5.protocol import FLAGS_EXCEPTION, FLAGS_ITEMSTREAMRESULT
 
 from .._codec import _annotations
 from .._codec._codes import Code, code_of
-from .._errors import is_unavailable
+from .._errors import NamingError, PyroError, is_unavailable
 
 
 class Outcome(enum.Enum):
@@ -62,6 +63,26 @@ def _is_unknown_object(error: BaseException) -> bool:
         return False
     traceback = "".join(getattr(error, "_pyroTraceback", None) or ())
     return traceback.count('File "') == 1
+
+
+def without_naming_error(error: BaseException, object_id: str) -> BaseException:
+    """Replace a NamingError that a method has raised, since its caller would conclude that the method has not run."""
+    if isinstance(error, ExceptionGroup):  # The caller catches its members with except*.
+        parts = [without_naming_error(each, object_id) for each in error.exceptions]
+        if all(map(operator.is_, parts, error.exceptions)):
+            return error
+        group = error.derive(parts)
+        group.__cause__ = error.__cause__
+        return group
+    if not isinstance(error, NamingError):
+        return error
+    is_of_name_server = object_id.startswith("Pyro.")  # or of another service of the nodes
+    is_about_own_name = error.args == (f"{object_id} is no replicated object",)  # as a node says of one that ended
+    if is_of_name_server or is_about_own_name:
+        return error
+    replacement = PyroError(f"NamingError in the remote method: {error}")
+    replacement.__cause__ = error
+    return replacement
 
 
 def is_denied_call(error: BaseException) -> bool:

@@ -7,7 +7,6 @@ Each attempt has three steps: get a connection (_connect.py), send the request (
 from __future__ import annotations
 
 import functools
-import operator
 import time
 from typing import Any, NoReturn
 
@@ -20,7 +19,7 @@ from .._codec._encoding import NotUnpacked
 from .._codec._large import Pieces
 from .._codec._remote_exceptions import with_remote_traceback
 from .._codec._wire import MAX_MULTIPLEXED_REQUEST
-from .._errors import NamingError, PyroError, as_received
+from .._errors import as_received
 from .._io._runtime import log
 from ._attempt import Attempt, first_ended
 from ._call import DESCRIBE, Call, end_to_end
@@ -30,7 +29,7 @@ from ._group import Group
 from ._iterator import AsyncRemoteIterator
 from ._member import TRANSPORT_ERRORS, Member
 from ._multiplexing import prepare_attempt
-from ._outcome import RAISED, RETURNED, Declined, Failed, Outcome, Pushback, classify
+from ._outcome import RAISED, RETURNED, Declined, Failed, Outcome, Pushback, classify, without_naming_error
 from ._retries import Retries
 from ._route import Route, contract_for, is_offered
 from ._tracer import Ending
@@ -296,7 +295,7 @@ class SlowPath:
                 member.failures.extend_streak(call.name)
                 group.policy.note_exception(attempt, group.members)
                 value = with_remote_traceback(as_received(value, call.name), member.location)
-                value = _without_naming_error(value, member)
+                value = without_naming_error(value, member.object_id)
                 if self._goes_on_after(attempt, value):
                     member.readmit()
                     call.raised_annotations = end_to_end(reply.annotations)
@@ -386,28 +385,6 @@ class SlowPath:
             raise error from None
         call.note_error(member, error)
         raise call.failure(self._group.name, "its repetition was rejected")
-
-
-def _without_naming_error(error: BaseException, member: Member) -> BaseException:
-    """Replace a NamingError that a method has raised, since its caller would conclude that the method has not run."""
-    if isinstance(error, ExceptionGroup):  # The caller catches its members with except*.
-        parts = [_without_naming_error(each, member) for each in error.exceptions]
-        if all(map(operator.is_, parts, error.exceptions)):
-            return error
-        group = error.derive(parts)
-        group.__cause__ = error.__cause__
-        return group
-    if not isinstance(error, NamingError):
-        return error
-    is_of_name_server = member.object_id.startswith("Pyro.")  # or of another service of the nodes
-    is_about_own_name = error.args == (
-        f"{member.object_id} is no replicated object",
-    )  # as a node says of one that ended
-    if is_of_name_server or is_about_own_name:
-        return error
-    replacement = PyroError(f"NamingError in the remote method: {error}")
-    replacement.__cause__ = error
-    return replacement
 
 
 def _note_end_of_stream(group: Group, attempt: Attempt, method: str, has_raised: bool) -> None:

@@ -16,6 +16,10 @@ class Till:
     def pay(self):
         raise pc.NamingError("unknown name: mailer")
 
+    def receipts(self):
+        yield 1
+        self.pay()
+
     def pay_all(self):
         raise ExceptionGroup("as of a TaskGroup", [KeyError("tea"), pc.NamingError("unknown name: mailer")])
 
@@ -62,6 +66,8 @@ def test_blocking_client(client, till):
     for _ in range(2):  # The second call begins on the fast path.
         with replaced():
             proxy.pay()
+    with replaced():
+        list(proxy.receipts())
 
 
 def test_asyncio_client(shared_cluster, till):
@@ -70,6 +76,9 @@ def test_asyncio_client(shared_cluster, till):
             proxy = cluster.proxy(till)
             with replaced():
                 await proxy.pay()
+            with replaced():
+                async for _ in await proxy.receipts():
+                    pass
 
     asyncio.run(call())
 
