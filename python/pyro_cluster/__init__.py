@@ -50,7 +50,6 @@ from ._errors import (
     SecurityError,
     SerializeError,
     Unavailable,
-    ValueChangedWarning,
 )
 from ._interceptor import Invocation
 from ._log_lines import install as _install_log_filter
@@ -95,7 +94,6 @@ __all__ = [
     "Stream",
     "Table",
     "Unavailable",
-    "ValueChangedWarning",
     "aio",
     "atomic",
     "by_key",

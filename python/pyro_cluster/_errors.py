@@ -272,23 +272,6 @@ def is_nested_refusal(error: BaseException) -> bool:
     return has_come_through_stock_proxy or isinstance(error, InvalidArgument)
 
 
-@public_name
-class ValueChangedWarning(UserWarning):
-    """A custom serializer or validator changes a typed value on its way.
-
-    The sender finds that out by reading back the first ten values that it writes with such a hint. The message names
-    the path, and no value. If a filter makes this warning an error, the sender reads back every value.
-
-    The sender of a value of numpy or pandas that does not arrive whole also gets this warning, with or without hints.
-    `docs/values.md#numpy-and-pandas` lists those values.
-
-    Example:
-        ```python
-        warnings.simplefilter("error", pc.ValueChangedWarning)  # in tests
-        ```
-    """
-
-
 def is_unavailable(error: BaseException) -> bool:
     """Report whether a remote exception says, by Pyro's convention, that the server cannot answer now."""
     return isinstance(error, CommunicationError) and not isinstance(error, ProtocolError)

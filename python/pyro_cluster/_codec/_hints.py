@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import json
 from typing import Any
@@ -12,8 +13,6 @@ from .._errors import InvalidArgument, SerializeError
 from . import _pydantic, _values
 from ._notes import Noted, Notes
 from ._packed import Packed, expand
-from ._read_back import ReadBack, warn_of_changes, warn_of_failure
-from ._serpent import restore_bytes
 from ._shapes import _http, _plain
 from ._shapes._containers import Row
 from ._shapes._large_arrays import pack_array, unpack_array
@@ -27,6 +26,12 @@ from ._shapes._resolve import shape_of
 from ._shapes._shape import MAX_FAULTS, Mismatch, Reading, Role, Shape, Writing, unwrapped
 from ._shapes._unions import leaves_of_union
 from ._values import JSON, SERPENT
+
+_CHANGED = (
+    "it would arrive with another value, because a serializer, a validator or a __post_init__ changes it on its way. "
+    "Let that code keep a value that it has made, or move it into the method: "
+    "see docs/typed.md#when-your-code-changes-a-value"
+)
 
 
 class Hint:
@@ -45,11 +50,11 @@ class Hint:
         self._shape = shape = self.marked.inner if self.marked else shape
         self.scalar = shape.scalar if isinstance(shape, Leaf) else None
         """The type of the values that need no conversion, if there is one."""
-        self.sends_scalars_as_they_are = not shape.has_serializers and not shape.needs_trial_validation
+        self.sends_scalars_as_they_are = shape.keeps_scalars and not shape.needs_trial_validation
         self._has_durations = any(map(is_duration, shape.reachable))
         self._one_pass = OnePass.of(hint, shape)
         self._is_array = type(shape) is Array
-        self._read_back = ReadBack() if shape.has_code and not for_http else None
+        self._reads_back = shape.may_change and not for_http  # An HTTP caller makes no classes, and gets masks.
 
     @staticmethod
     def of(hint: Any, name: str) -> Hint:
@@ -63,23 +68,25 @@ class Hint:
         """Return a value as a part of a packed message, if that can be done in one pass."""
         if self._is_array:
             return pack_array(value)
-        return self._one_pass.pack(value, is_result) if self._one_pass else None
+        if not self._one_pass:
+            return None
+        packed = self._one_pass.pack(value, is_result)
+        needs_a_closer_look = packed and self._reads_back and not self._one_pass.survives(packed)
+        return None if needs_a_closer_look else packed
 
     def dump(self, value: object, serializer_id: int, role: Role = Role.EVENT, subject: str = "") -> Any:
-        """Return the plain data of a value. ``subject`` begins its warnings."""
+        """Return the plain data of a value. ``subject`` begins the error for a value that would change."""
         if type(value) in SCALARS and self.sends_scalars_as_they_are:
             return value
-        is_result = role is Role.RESULT
+        writing = self._writing(serializer_id, role is Role.RESULT)
         paths = WindowsPaths() if self._shape.has_paths else None
         try:
-            data = self._one_pass.dump(value, is_result, _pydantic.DUMPER) if self._one_pass else None
-            if data is None:
-                data = self._dump_by_shape(value, serializer_id, is_result, paths)
-            data = self._for_serializer(data, serializer_id)
-            reads_back = self._read_back is not None and self._read_back.wants_next()
-            if reads_back or self._may_arrive_as_another_class(data, serializer_id):
+            data = self._dump(value, serializer_id, writing, paths)
+            if self._reads_back or self._may_arrive_as_another_class(data, serializer_id):
                 reading = Reading(role=role, coerce=_pydantic.converted, is_trial=True)
-                self._validate_on_trial(value, data, serializer_id, reading, subject + self._name if reads_back else "")
+                if changed := self._read_back(value, data, serializer_id, writing, reading):
+                    faults = [{"path": self._name + path, "reason": _CHANGED} for path in changed[:MAX_FAULTS]]
+                    raise InvalidArgument(f"{subject}{faults[0]['path']}: {_CHANGED}", faults)
             if paths:  # The trial comes first, since it would take the slashes for a change of the value.
                 data = paths.with_slashes(self._shape, data)
         except Mismatch as error:
@@ -88,20 +95,27 @@ class Hint:
             raise self._explain(Mismatch("the value contains itself, or is nested too deeply")) from None
         return data
 
-    def _dump_by_shape(self, value: object, serializer_id: int, is_result: bool, paths: WindowsPaths | None) -> Any:
-        # A validator may expect the text of a Decimal, which it has always got.
-        converts_numbers = is_result and not self._shape.has_code
-        writing = Writing(
+    def _writing(self, serializer_id: int, is_result: bool) -> Writing:
+        return Writing(
             _pydantic.DUMPER,
             for_json=serializer_id == JSON,
             drops_unhinted_fields=is_result,
-            converts_numbers=converts_numbers,
+            is_result=is_result,
+            # A validator may expect the text of a Decimal, which it has always got.
+            converts_numbers=is_result and not self._shape.has_code,
+            collected={},
+            converted={},
         )
-        token = _plain.FOR_HTTP.set(self._for_http)
-        try:
-            return paths.dump(self._shape, value, writing) if paths else self._shape.dump(value, writing)
-        finally:
-            _plain.FOR_HTTP.reset(token)
+
+    def _dump(self, value: object, serializer_id: int, writing: Writing, paths: WindowsPaths | None = None) -> Any:
+        data = self._one_pass.dump(value, writing.is_result, _pydantic.DUMPER) if self._one_pass else None
+        if data is None:
+            token = _plain.FOR_HTTP.set(self._for_http)
+            try:
+                data = paths.dump(self._shape, value, writing) if paths else self._shape.dump(value, writing)
+            finally:
+                _plain.FOR_HTTP.reset(token)
+        return self._for_serializer(data, serializer_id)
 
     def _may_arrive_as_another_class(self, data: object, serializer_id: int) -> bool:
         if self._for_http or not self._shape.needs_trial_validation:  # an HTTP caller makes no classes
@@ -119,24 +133,28 @@ class Hint:
         except ValueError as error:
             raise Mismatch(str(error)) from None
 
-    def _validate_on_trial(self, value: object, data: Any, serializer_id: int, reading: Reading, subject: str) -> None:
-        """Load the data as the receiver will. Only that shows what pydantic and the validators make of it.
+    def _read_back(self, value: object, data: Any, serializer_id: int, writing: Writing, reading: Reading) -> list[str]:
+        """Load the data as the receiver will, and return the paths at which application code changes the value.
 
-        Raise Mismatch if the value of a union arrives as another class of record, or loses data. If ``subject`` is not
-        empty, also warn of values that change or fail to load.
+        Raise Mismatch if the value of a union arrives as another class of record, or loses data.
         """
         unset = self.unset_fields(value) if reading.role is Role.ARGUMENT else None
         try:
-            # Load a copy, since a validator may change its input.
-            data = _values.load_plain(JSON, json.dumps(data).encode()) if serializer_id == JSON else restore_bytes(data)
-            arrived = self._load(data, reading, unset)
-        except Exception as error:  # noqa: BLE001 - the receiver says what is wrong, and a validator may work only there
-            if subject and (reading.role is Role.RESULT or self._shape.holds(value)):
-                warn_of_failure(subject, error)
-            return
+            is_json = serializer_id == JSON
+            copy = _values.load_plain(JSON, json.dumps(data).encode()) if is_json else _pydantic.detached(data)
+            arrived = self._load(copy, reading, unset)
+        except Exception:  # noqa: BLE001 - the receiver says what is wrong, and a validator may work only there
+            return []
         _pydantic.check_arrival(self._shape, value, arrived)
-        if subject:
-            warn_of_changes(subject, _pydantic.changed_paths(self._shape, value, arrived, reading.role is Role.RESULT))
+        if not self._reads_back:
+            return []
+        with contextlib.suppress(Exception):  # It only saves the comparison of each field, which takes much longer.
+            if not self._shape.has_custom_dumps and self._dump(arrived, serializer_id, writing) == data:
+                return []
+        try:
+            return _pydantic.changed_paths(self._shape, value, arrived, writing, reading)
+        except Exception:  # noqa: BLE001 - comparing runs the application's properties
+            return []
 
     def load(self, data: object, notes: Notes | None = None, role: Role = Role.ARGUMENT, unset: Any = None) -> Any:
         """Convert received data to the hinted type. ``unset`` is the sender's result of unset_fields()."""

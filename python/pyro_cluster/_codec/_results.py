@@ -10,7 +10,7 @@ from collections import abc
 from collections.abc import AsyncIterator, Awaitable, Iterator
 from typing import Any
 
-from .._errors import PyroError, ValueChangedWarning
+from .._errors import PyroError
 from ._hints import Hint
 from ._shapes._shape import Role
 from ._values import SERPENT
@@ -86,9 +86,7 @@ class Result:
 
     def _dump(self, hint: Hint, value: object, serializer_id: int) -> Any:
         try:
-            return hint.dump(value, serializer_id, Role.RESULT, subject=f"{self._member}() ")
-        except ValueChangedWarning:
-            raise
+            return hint.dump(value, serializer_id, Role.RESULT)
         except TypeError as error:  # The caller would take a TypeError for a wrong argument.
             raise PyroError(f"{self._member} ran, but cannot return its {error}") from None
         except Exception as error:  # For example, a row's lazy attribute raises after its session has ended.

@@ -9,10 +9,10 @@ from typing import Any
 
 import serpent
 
-from . import _losses, _pydantic
+from . import _pydantic
 from ._notes import NAMELESS, Notes
 from ._serpent_cost import DECODER, SMALL
-from ._subclasses import CONTENT_OF, lost_content
+from ._subclasses import CONTENT_OF, check_attributes, lost_content
 
 
 class _Writer(serpent.Serializer):  # type: ignore[misc]
@@ -28,9 +28,8 @@ class _Writer(serpent.Serializer):  # type: ignore[misc]
             self._serialize(content, out, level)
 
     def ser_instance(self, value: object, out: list[str], level: int) -> None:
+        check_attributes(value)
         self.ser_default_class(value, out, level)
-        if _losses.has_content_outside_attributes(type(value)):
-            _losses.report_instance(value)
 
     # Serpent looks here only after the converters that are registered with it.
     dispatch = (

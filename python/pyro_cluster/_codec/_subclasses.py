@@ -57,6 +57,12 @@ def is_registered(cls: type) -> bool:
     return issubclass(cls, tuple(own)) or f"{cls.__module__}.{cls.__name__}" in loaded
 
 
+def check_attributes(value: object) -> None:
+    """Refuse a value whose content is not among the attributes that are about to be written."""
+    if _losses.has_content_outside_attributes(type(value)) and not is_registered(type(value)):
+        raise _losses.refusal(value)
+
+
 def _keeping_content(stock: Any, **methods: object) -> Any:
     """Return a serializer like one of Pyro5's, all of which pass the values that they do not know to class_to_dict."""
 
@@ -64,10 +70,8 @@ def _keeping_content(stock: Any, **methods: object) -> Any:
         content = lost_content(value)
         if content is not None:
             return content
-        attributes = stock.class_to_dict(value)
-        if _losses.has_content_outside_attributes(type(value)) and not is_registered(type(value)):
-            _losses.report_instance(value)
-        return attributes
+        check_attributes(value)
+        return stock.class_to_dict(value)
 
     return type(stock.__name__, (stock,), {"class_to_dict": staticmethod(class_to_dict), **methods})()
 

@@ -4,15 +4,14 @@ import contextlib
 import dataclasses
 import importlib
 import uuid
-import warnings
-from typing import Annotated
+from typing import Annotated, Any
 
 import Pyro5.api
 import pyro_cluster as pc
 import pytest
 import typed_service
-from pydantic import BaseModel, PlainSerializer, PlainValidator
-from pyro_cluster._codec import _read_back, _values
+from pydantic import BaseModel, PlainSerializer, PlainValidator, create_model
+from pyro_cluster._codec import _values
 from replicas import serve
 from typed_service import TIMEOUT
 
@@ -106,26 +105,13 @@ def serializer(request, monkeypatch):
     monkeypatch.setattr(Pyro5.config, "SERIALIZER", request.param)
 
 
-@contextlib.contextmanager
-def shown_warnings():
-    with warnings.catch_warnings(record=True) as shown:
-        warnings.simplefilter("ignore")
-        warnings.simplefilter("always", pc.ValueChangedWarning)
-        # While any filter may make the warning an error, senders check and report every value.
-        warnings.filterwarnings("error", "matches nothing", pc.ValueChangedWarning)
-        yield shown
-
-
 @pytest.mark.usefixtures("serializer")
 @pytest.mark.parametrize("has_hints", [False, True])
 def test_a_value_arrives_alike_or_its_sender_is_told(samples, send, has_hints):
     def outcome(hint, value):
-        with shown_warnings() as shown:
-            try:
-                got = send(dict[str, hint] if has_hints else None, {"value": value})
-            except REFUSALS:
-                return "told"
-        if shown:
+        try:
+            got = send(dict[str, hint] if has_hints else None, {"value": value})
+        except REFUSALS:
             return "told"
         return "whole" if got and samples.is_alike(value, got["value"]) else "lost"
 
@@ -151,12 +137,10 @@ def test_the_recipe_takes_only_frames(samples, ways, data):
     pytest.raises(REFUSALS, ways.typed.argument, samples.Frame, data, with_class=False)
 
 
-def test_the_recipe_on_json_works_and_warns_of_changes(samples, send):
+def test_the_recipe_on_json_works_and_refuses_changes(samples, send):
     assert send(samples.JsonFrame, samples.SALES).equals(samples.SALES)
-    for name, frame in samples.CHANGED_BY_JSON.items():
-        with shown_warnings() as shown:
-            assert send(samples.JsonFrame, frame).shape == frame.shape
-        assert ["arrives with another value" in str(each.message) for each in shown] == [True], name
+    for frame in samples.CHANGED_BY_JSON.values():
+        pytest.raises(REFUSALS, send, samples.JsonFrame, frame).match("would arrive with another value")
 
 
 def test_a_frame_in_a_model(samples, ways):
@@ -165,8 +149,15 @@ def test_a_frame_in_a_model(samples, ways):
         old: samples.JsonFrame
 
     frame = samples.CHANGED_BY_JSON["infinity"]
-    with pytest.warns(pc.ValueChangedWarning, match=r"data\.old arrives"):
-        assert ways.job(Report, Report(new=frame, old=frame)).new.equals(frame)
+    pytest.raises(pc.InvalidArgument, ways.job, Report, Report(new=frame, old=frame)).match(r"data\.old: it would")
+    assert ways.job(Report, Report(new=frame, old=samples.SALES)).new.equals(frame)
+
+
+def test_nanoseconds_are_refused_with_their_path(samples, ways):
+    for name in "fine datetime64", "fine Timestamp", "fine Timedelta":
+        hint, value = samples.VALUES[name]
+        for cls in dataclasses.make_dataclass("Tick", [("at", hint)]), create_model("Tick", at=(Any, ...)):
+            pytest.raises(pc.InvalidArgument, ways.argument, cls, cls(at=value)).match(r"value\.at: .*nanoseconds")
 
 
 @pytest.mark.parametrize("name", ["event", "job", "job_of_a_call"])
@@ -182,17 +173,12 @@ class Order:
     number: int
 
 
-def test_a_frame_that_the_receiver_ignores_gets_one_warning(samples, ways, monkeypatch):
-    monkeypatch.setattr(_read_back, "_given_warnings", set())
+def test_a_frame_is_refused_in_a_call_and_in_an_attribute(samples, ways):
     order = Order(7)
     order.cache = samples.SALES
-    with ways.cluster.subscribe("ignored.frames", type=Order) as stream:
-        with warnings.catch_warnings(record=True) as shown:
-            warnings.simplefilter("always", pc.ValueChangedWarning)
-            ways.cluster.broadcast("ignored.frames", order)
-            ways.cluster.broadcast("ignored.frames", order)
-        assert stream.get(TIMEOUT).data == Order(7)
-    assert len(shown) == 1
+    for send in ways.argument, ways.result, ways.event:
+        for value in samples.SALES, order:
+            pytest.raises(REFUSALS, send, None, value).match("DataFrame")
 
 
 @pytest.mark.usefixtures("serializer")
@@ -214,7 +200,7 @@ def test_an_array_with_its_own_state_is_sent(samples):
         assert _values.parse(each.serializer_id, payload)["items"] == [0, 1]
 
 
-def test_a_hinted_subclass_of_an_array_is_logged_unless_a_validator_makes_it(samples, ways, caplog):
+def test_a_hinted_subclass_of_an_array_is_refused_unless_a_validator_makes_it(samples, ways):
     class Grid(samples.np.ndarray):
         pass
 
@@ -223,10 +209,7 @@ def test_a_hinted_subclass_of_an_array_is_logged_unless_a_validator_makes_it(sam
 
     converted = Annotated[Grid, PlainValidator(to_grid), PlainSerializer(lambda grid: grid.tolist())]
     assert type(ways.argument(converted, to_grid([1, 2]))) is Grid
-    assert "Grid" not in caplog.text
-
-    typed_service.service_class(Grid, [])
-    assert caplog.text.count("hinted as Grid arrives as a plain array") == 1
+    pytest.raises(TypeError, typed_service.service_class, Grid, []).match("Grid would arrive as a plain array")
 
 
 @pytest.mark.parametrize(

@@ -251,7 +251,6 @@ def events(world):
     world.check(send, "data")
 
 
-@pytest.mark.filterwarnings("error::pyro_cluster.ValueChangedWarning")
 @pytest.mark.long
 def test_generated_values(world):
     """This is one test, so that the workers of pytest do not each generate the hints."""

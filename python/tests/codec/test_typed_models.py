@@ -165,8 +165,9 @@ class Account(BaseModel):
     card: str = Field(alias="cardNumber")
     note: str | None = "none"
 
-    @pydantic.field_serializer("card")
-    def mask(self, card):
+    @pydantic.field_validator("card")
+    @classmethod
+    def mask(cls, card):
         return card[-4:]
 
 
@@ -209,7 +210,6 @@ STORED = StoredAccount(card="5678", note=None)
         (typing.Any, Credit(amount=1), {"amount": 1}),
     ],
 )
-@pytest.mark.filterwarnings("ignore:.*card arrives:pyro_cluster.ValueChangedWarning")
 def test_a_result_is_cut_down(service, hint, value, want):
     assert service.result(hint, value, with_class=False) == want
 
@@ -377,7 +377,10 @@ class Picture(BaseModel):
     @pydantic.model_validator(mode="before")
     @classmethod
     def complete(cls, data):
-        return data | {"url": f"/cdn/{data['url']}", "title": data.pop("name", data.get("title", ""))}
+        return data | {
+            "url": f"/cdn/{data['url'].removeprefix('/cdn/')}",
+            "title": data.pop("name", data.get("title", "")),
+        }
 
 
 @pytest.mark.parametrize(
@@ -386,12 +389,11 @@ class Picture(BaseModel):
         (Team, Team(members=[SecretCredit(amount=1)]), {"members": [{"amount": 1}]}),
         (list[dict], [SecretCredit(amount=1)], [{"amount": 1, "password": "hash"}]),
         (list[Credit], pydantic.RootModel[list[SecretCredit]]([SecretCredit(amount=1)]), [{"amount": 1}]),
-        (Picture, {"url": "a"}, {"url": "a"}),  # nothing is to be cut, so only the receiver validates it
+        (Picture, {"url": "a"}, {"url": "/cdn/a", "title": ""}),
         (Picture, {"url": "a", "name": "b"}, {"url": "/cdn/a", "title": "b"}),
         (Picture, make_dataclass("Row", ["url", "name"])("a", "b"), {"url": "/cdn/a", "title": "b"}),
     ],
 )
-@pytest.mark.filterwarnings("ignore:.*url arrives:pyro_cluster.ValueChangedWarning")
 def test_a_result_is_cut_past_the_code_of_its_model(service, hint, value, want):
     before = repr(value)
     assert service.result(hint, value, with_class=False) == want

@@ -5,11 +5,9 @@ releases/test_recorded_calls.py checks the first rule.
 
 import contextlib
 import dataclasses
-import functools
 import http.client
 import json
 import uuid
-import warnings
 from decimal import Decimal
 
 import generated_oracles as oracles
@@ -138,10 +136,11 @@ def revealed(value):
 
 
 def reports(send, number, value):
-    with warnings.catch_warnings(record=True) as caught:
-        warnings.simplefilter("always")
+    try:
         send(number, value)
-    return [str(each.message) for each in caught if each.category is pc.ValueChangedWarning]
+    except (pc.InvalidArgument, pc.PyroError) as error:
+        return [str(error)]
+    return []
 
 
 @pytest.mark.parametrize(("table", "changes"), [(oracles.CHANGED_BY_CODE, True), (oracles.KEPT_BY_CODE, False)])
@@ -151,16 +150,17 @@ def test_the_sender_reports_what_the_code_of_a_hint_changes(serve, table, change
         is_unvalidated_model = kind.text.startswith("model(") and not isinstance(value.field, pydantic.BaseModel)
         for send in () if is_unvalidated_model else (calls.argument, calls.result):
             messages = reports(send, number, value)
-            if bool(messages) != changes or "44" in "".join(messages):
+            is_reported = "would arrive with another value" in "".join(messages)
+            if bool(messages) != changes or is_reported != changes or "44" in "".join(messages):
                 faults.append(f"{kind.text}: {value!r} as {send.__name__} gave {messages}")
     assert_none(faults)
 
 
-def test_the_sender_reports_a_validator_that_runs_at_both_ends(serve):
+def test_a_validator_that_cannot_run_at_both_ends_is_an_error(serve):
     calls, faults = serve(placed(oracles.VALIDATED_AT_BOTH_ENDS, oracles.PLACES_OF_RAW_RESULTS)), []
     for number, kind, value in calls:
-        if not reports(functools.partial(outcome, calls.result), number, value):
-            faults.append(f"{kind.text}: {value!r} gave no warning")
+        if not reports(calls.result, number, value):
+            faults.append(f"{kind.text}: {value!r} gave no error")
     assert_none(faults)
 
 

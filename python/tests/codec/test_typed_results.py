@@ -1,13 +1,19 @@
 """A result has the values of its hinted fields, and nothing else."""
 
-from dataclasses import dataclass
-from typing import NamedTuple
+import dataclasses
+import datetime as dt
+import uuid
+from dataclasses import dataclass, field
+from types import SimpleNamespace
+from typing import Annotated, NamedTuple
 
+import attrs
 import msgspec
+import pydantic
 import pyro_cluster as pc
 import pytest
 import typed_service
-from pydantic import BaseModel
+from pydantic import AfterValidator, BaseModel, Field, create_model
 
 
 @pytest.fixture(scope="module")
@@ -74,3 +80,178 @@ def test_a_row_that_is_a_dataclass_is_asked_only_for_the_hinted_fields(service):
             raise RuntimeError("the session is closed")
 
     assert service.result(Name, Row()) == Name(name="ann")
+
+
+# A result is converted to its model
+
+NUMBER, STARS = "4111111111114444", "****4444"
+Masked = Annotated[str, AfterValidator(lambda number: "****" + number[-4:])]
+
+
+class CardOut(BaseModel):
+    number: Masked
+
+
+class StoredCard(BaseModel):
+    number: str = NUMBER
+
+
+class DumpedCard(StoredCard):
+    @pydantic.model_serializer
+    def whole(self):
+        return {"number": self.number}
+
+
+def mask_number(self, *_):
+    self.number = "****" + self.number[-4:]
+
+
+MASKING = [
+    CardOut,
+    create_model("OpenCard", __base__=CardOut, __config__={"extra": "allow"}),
+    pydantic.dataclasses.dataclass(dataclasses.make_dataclass("Card", [("number", Masked)])),
+    type(BaseModel)("Card", (BaseModel,), {"__annotations__": {"number": str}, "model_post_init": mask_number}),
+]
+CARDS = [SimpleNamespace(number=NUMBER), {"number": NUMBER}, StoredCard(), DumpedCard()]
+
+
+@pytest.mark.parametrize("cls", MASKING)
+def test_a_model_masks_whatever_stands_for_it(service, cls):
+    wallet, purse = create_model("Wallet", card=(cls, ...)), dataclasses.make_dataclass("Purse", [("card", cls)])
+    masked = {"number": STARS}
+    for card in CARDS:
+        places = [(cls | None, card, masked), (list[cls], [card], [masked]), (cls | Stats, card, masked)]
+        places += [(hint, SimpleNamespace(card=card), {"card": masked}) for hint in (wallet, purse)]
+        for hint, value, want in places:
+            assert service.result(hint, value, with_class=False) == want
+            assert service.result_by_http(hint, value) == want
+        assert service.result(cls, card).number == STARS
+
+
+class Page[T](BaseModel):
+    items: list[T]
+
+
+def test_a_generic_model_masks_by_the_arguments_of_its_hint(service):
+    assert service.result_by_http(Page[Masked], Page(items=[NUMBER])) == {"items": [STARS]}
+    assert service.result(Page[Masked], Page(items=[NUMBER])).items == [STARS]
+
+
+def test_a_root_model_masks_its_content(service):
+    root = pydantic.RootModel[Masked]
+    assert service.result_by_http(root, NUMBER) == service.result_by_http(root | None, NUMBER) == STARS
+    assert service.result_by_http(root, pydantic.RootModel[str](NUMBER)) == STARS
+
+
+def test_a_model_masks_its_part_of_another_models_dump(service):
+    class Dumped(BaseModel):
+        @pydantic.model_serializer
+        def whole(self):
+            return {"card": self.card}
+
+    source = create_model("Wallet", card=(StoredCard, StoredCard()), __base__=Dumped)()
+    for hint in create_model("Wallet", card=(CardOut, ...)), dataclasses.make_dataclass("Purse", [("card", CardOut)]):
+        assert service.result_by_http(hint, source) == {"card": {"number": STARS}}
+        assert service.result(hint, source).card.number == STARS
+
+
+class Price(BaseModel):
+    euros: Annotated[float, AfterValidator(lambda cents: cents / 100)]
+
+
+class Query:
+    def __init__(self, *rows):
+        self._rows = list(rows)
+
+    def __iter__(self):
+        while self._rows:
+            yield self._rows.pop()
+
+
+@pytest.mark.parametrize("hint", [list[Price], list[Price] | list[CardOut], tuple[Price, ...] | None])
+def test_a_validator_does_not_run_twice_in_silence(service, hint):
+    for rows in [{"euros": 300}], Query(SimpleNamespace(euros=300)):
+        with pytest.raises(pc.PyroError, match=r"ran, but cannot return its result\[0\]\.euros: it would arrive"):
+            service.result(hint, rows)
+
+
+def test_a_row_that_is_invalid_fails_at_the_server(service):
+    with pytest.raises(pc.PyroError, match=r"ran, but cannot return its result\[1\]\.number: Input should be"):
+        service.result(list[CardOut], [{"number": NUMBER}, {"number": None}], with_class=False)
+
+
+@attrs.define
+class Tag:
+    name: str
+
+
+class Article(BaseModel, arbitrary_types_allowed=True):
+    id: str
+    title: Annotated[str, AfterValidator(str.strip)]
+    day: dt.date
+    author: User
+    stats: Stats
+    tags: list[Tag]
+    image: pydantic.Base64Bytes
+    raw: bytes
+    rank: int = None
+    trace: uuid.UUID = Field(default_factory=uuid.uuid4)
+
+
+def test_a_row_need_not_have_the_classes_of_its_model(service):
+    row = SimpleNamespace(
+        id=uuid.UUID(int=1),
+        title=" tea",
+        day="2026-01-31",
+        author=SimpleNamespace(name="ann", password_hash="hash"),
+        stats=SimpleNamespace(hits=1, misses=2),
+        tags=Query(SimpleNamespace(name="a")),
+        image=b"abcd",
+        raw=memoryview(b"\xff"),
+        rank=None,
+    )
+    got, again = service.result(list[Article], [row, row])
+    assert (got.id, got.title, got.author, got.stats) == (str(row.id), "tea", ANN, Stats(1, 2))
+    assert (got.tags, got.image, got.raw, got.rank) == ([Tag("a")], b"abcd", b"\xff", None)
+    assert got == again
+
+
+def test_the_defaults_of_a_model_do_not_win_a_union(service):
+    short = create_model("Short", name=(str, ...))
+    long = create_model("Long", name=(str, ...), age=(int, 0))
+    assert type(service.result(long | short, {"name": "ann"})) is short
+
+
+def test_a_validator_may_sort_converted_rows(service):
+    hint = Annotated[list[CardOut], AfterValidator(lambda cards: sorted(cards, key=lambda card: card.number))]
+    got = service.result(hint, [SimpleNamespace(number="2222"), SimpleNamespace(number="1111")])
+    assert [card.number for card in got] == ["****1111", "****2222"]
+
+
+# Excluded fields
+
+
+@pytest.mark.parametrize(
+    "secret",
+    [
+        (Annotated[str, Field(exclude=True)], ""),
+        (str, Field("", exclude=True)),
+        (str, field(default="", metadata={"exclude": True})),
+    ],
+)
+def test_a_result_omits_the_excluded_field_of_a_dataclass(service, caplog, secret):
+    cls = dataclasses.make_dataclass("Login", [("name", str), ("secret", *secret)])
+    cls.__post_init__ = lambda self: None
+    login = cls("ann", "hash")
+    for value in login, dataclasses.asdict(login), SimpleNamespace(name="ann", secret="hash"):
+        assert service.result(list[cls], [value], with_class=False) == [{"name": "ann"}]
+        assert service.result_by_http(cls, value) == {"name": "ann"}
+        assert service.result(cls, value) == cls("ann", "")
+    assert service.argument(cls, login) == login
+    assert not [record for record in caplog.records if record.name == "pyro_cluster.typed"]
+
+
+def test_a_caller_with_hints_needs_a_default_for_an_excluded_field(service):
+    cls = dataclasses.make_dataclass("Login", [("name", str), ("secret", Annotated[str, Field(exclude=True)])])
+    assert service.result(cls, cls("ann", "hash"), with_class=False) == {"name": "ann"}
+    pytest.raises(pc.SerializeError, service.result, cls, cls("ann", "hash")).match("`secret`.* give it a default")

@@ -13,7 +13,6 @@ import sys
 import threading
 import typing
 import uuid
-import warnings
 import zoneinfo
 from collections.abc import Iterable, Iterator
 from decimal import Decimal
@@ -361,65 +360,40 @@ class Signup(BaseModel):
     answers: list[Hidden] = []
 
 
-def signups():
-    """Return a new class, whose hints have written nothing yet."""
+@pc.typed
+class Signups:
+    def __init__(self):
+        self.count = 0
 
-    @pc.typed
-    class Signups:
-        def __init__(self):
-            self.count = 0
+    def sign_up(self, form: Signup) -> None:
+        self.count += 1
 
-        def sign_up(self, form: Signup) -> None:
-            self.count += 1
-
-        def get(self) -> Signup:
-            return Signup(password="s3cret")
-
-    return Signups()
+    def get(self) -> Signup:
+        return Signup(password="s3cret")
 
 
-def test_the_first_ten_values_are_read_back(serve):
-    proxy, _ = serve(signups())
-    with warnings.catch_warnings(record=True) as caught:
-        warnings.simplefilter("always")
-        for _ in range(12):
-            proxy.sign_up(Signup(answers=["a", "s3cret", "s3cret"]))
-    messages = [str(each.message) for each in caught if each.category is pc.ValueChangedWarning]
-    assert [message.partition(" arrives")[0] for message in messages] == ["sign_up() argument form.answers[1]"] * 10
-
-
-@pytest.mark.filterwarnings("error::pyro_cluster.ValueChangedWarning")
-def test_as_an_error_every_changed_value_raises(serve, cluster):
-    proxy, _ = serve(served := signups())
+def test_every_changed_value_raises(serve, cluster):
+    proxy, _ = serve(served := Signups())
     for _ in range(12):
         proxy.sign_up(Signup())
-    pytest.raises(pc.ValueChangedWarning, proxy.sign_up, Signup(password="s3cret"))
+    with pytest.raises(pc.InvalidArgument, match=r"sign_up\(\) argument form\.password: it would arrive") as raised:
+        proxy.sign_up(Signup(password="s3cret", answers=["a", "s3cret"]))
+    assert [error["path"] for error in raised.value.errors] == ["form.password", "form.answers[1]"]
+    assert "s3cret" not in repr((raised.value, raised.value.errors))
     assert served.count == 12
-    pytest.raises(pc.ValueChangedWarning, proxy.get).match(r"get\(\) result\.password")
-    pytest.raises(pc.ValueChangedWarning, cluster.publish, "signups", Signup(password="s"), type=Signup)
+    pytest.raises(pc.PyroError, proxy.get).match(r"get ran, but cannot return its result\.password")
+    pytest.raises(pc.InvalidArgument, cluster.publish, "signups", Signup(password="s"), type=Signup)
 
 
-@pytest.mark.filterwarnings("error::pyro_cluster.ValueChangedWarning")
-def test_silencing_a_mask_hides_no_other_change(serve):
-    proxy, _ = serve(signups())
-    warnings.filterwarnings("ignore", r".*\.password ", pc.ValueChangedWarning)
-    proxy.sign_up(Signup(password="s3cret"))
-    pytest.raises(pc.ValueChangedWarning, proxy.sign_up, Signup(password="s", answers=["s"])).match("answers")
-
-
-@pytest.mark.parametrize("action", ["always", "error"])
-def test_a_read_back_that_raises_only_warns(caplog, action):
+def test_a_value_that_cannot_be_read_back_is_sent(caplog):
     def needs_the_server(name):
         raise ConnectionError(name)
 
     model = create_model("User", name=(Annotated[str, AfterValidator(needs_the_server)], ...))
-    with warnings.catch_warnings(record=True) as caught:
-        warnings.simplefilter(action, pc.ValueChangedWarning)
-        assert Hint(model, "user").dump(model.model_construct(name="ann"), SERPENT) == {"name": "ann"}
-    assert [*(str(each.message) for each in caught), *caplog.messages] == ["user could not be read back by its sender"]
+    assert Hint(model, "user").dump(model.model_construct(name="ann"), SERPENT) == {"name": "ann"}
+    assert not caplog.messages
 
 
-@pytest.mark.filterwarnings("error::pyro_cluster.ValueChangedWarning")
 def test_a_default_that_gets_its_type_is_no_change(service):
     order = create_model("Order", discount=(Annotated[Decimal, AfterValidator(abs)], "1"))
     assert service.argument(order, order()).discount == service.result(order, order()).discount == 1

@@ -12,6 +12,7 @@ from decimal import Decimal
 from typing import Annotated, Any
 
 import pydantic
+import pyro_cluster as pc
 import pytest
 import typed_service
 from pydantic import BaseModel, Field, RootModel
@@ -132,9 +133,9 @@ class Cached(BaseModel):
         return handler(self)
 
 
-@pytest.mark.filterwarnings("ignore:.*patches arrives:pyro_cluster.ValueChangedWarning")
-def test_models_that_stay_behind_are_no_reason_to_refuse(service):
-    assert service.argument(Filtered, Filtered(patches=[PATCH, Patch()])).patches == [PATCH]
+def test_only_excluded_models_may_stay_behind(service):
+    filtered = Filtered(patches=[PATCH, Patch()])
+    pytest.raises(pc.InvalidArgument, service.argument, Filtered, filtered).match("patches: it would arrive with")
     assert service.argument(Cached, Cached(cache={"a": PATCH})).cache == {}
 
 
@@ -247,7 +248,6 @@ def unique_and_sorted(tickets):
     return sorted(tickets, key=lambda ticket: ticket.level.number)
 
 
-@pytest.mark.filterwarnings("ignore::pyro_cluster.ValueChangedWarning")
 def test_a_validator_of_a_list_sees_the_senders_ids(service):
     hint = Annotated[list[Ticket], pydantic.AfterValidator(unique_and_sorted)]
     low, high = (Ticket(level=Level(number=number)) for number in (1, 2))
@@ -281,7 +281,6 @@ class Guest(BaseModel):
     name: Lower
 
 
-@pytest.mark.filterwarnings("ignore::pyro_cluster.ValueChangedWarning")
 def test_ids_stay_with_records_that_validation_changes_and_reorders(service):
     hint = Annotated[list[Guest], pydantic.AfterValidator(lambda guests: guests[::-1])]
     guests = [Guest.model_construct(name=name) for name in ("Ann", "Bo")]
@@ -341,7 +340,6 @@ class PlainTickets:
         unique_and_sorted(self.root)
 
 
-@pytest.mark.filterwarnings("ignore::pyro_cluster.ValueChangedWarning")
 @pytest.mark.parametrize("cls", [ValidatedTickets, HookedTickets, PlainTickets])
 def test_the_code_of_any_container_sees_the_senders_ids(service, cls):
     class Desk(BaseModel):
@@ -368,7 +366,7 @@ def test_lists_that_were_filled_in_place_are_validated_once(service):
         value = outer
     made.clear()
     assert service.argument(type(value), value) == value
-    assert made.count(Counted) == 1
+    assert made.count(Counted) == 2  # once at each end
 
 
 def to_cents(fee):
@@ -446,7 +444,6 @@ def test_a_generated_value_with_a_serializer_arrives_as_it_was(service, cls, wit
     assert (got, got.model_fields_set) == (sent, set())
 
 
-@pytest.mark.filterwarnings("ignore::pyro_cluster.ValueChangedWarning")
 def test_a_generated_value_that_is_refused_does_not_arrive_encoded(service):
     class Minimum(FeeWithMethods):
         fee: Decimal = Field(default_factory=lambda: Decimal(20), ge=10)
@@ -467,7 +464,6 @@ def test_a_factory_may_return_another_type_than_its_hint(service, hint, default,
     pytest.raises(TypeError, service.argument, Job, forged).match(r"value\.owner")
 
 
-@pytest.mark.filterwarnings("ignore::pyro_cluster.ValueChangedWarning")
 def test_no_later_attempt_overrules_a_validator_that_reads_wire_forms(service):
     booked = Patch()
 
@@ -481,7 +477,6 @@ def test_no_later_attempt_overrules_a_validator_that_reads_wire_forms(service):
     pytest.raises(TypeError, service.argument, Batch, Batch.model_construct(patches=[booked])).match("booked already")
 
 
-@pytest.mark.filterwarnings("ignore::pyro_cluster.ValueChangedWarning")
 @pytest.mark.parametrize("factor", ["1.19", "1.001"])
 def test_a_serializer_that_only_formats_lets_no_validator_change_a_generated_value(service, factor):
     class Taxed(Fee):

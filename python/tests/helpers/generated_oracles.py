@@ -147,14 +147,11 @@ CHANGED_BY_CODE = [
 ]
 KEPT_BY_CODE = [
     (Tidy, [Tidy(name=" tea", amount=150, hidden="x"), LongTidy(name="", amount=1), {"name": " tea", "amount": 150}]),
-    (Picture, [{"url": "a"}]),
     (Annotated[str, AfterValidator(str.upper)], ["tea"]),
 ]
 
 
 class Product(BaseModel):
-    """The server has to make one of a row, because of its serializer."""
-
     price: Annotated[Decimal, AfterValidator(lambda cents: cents / 100)]
     added: dt.date
 
@@ -168,6 +165,7 @@ class Post(BaseModel):
 
 
 VALIDATED_AT_BOTH_ENDS = [
+    (Picture, [{"url": "a"}, types.SimpleNamespace(url="a")]),
     (Product, [types.SimpleNamespace(price=1999, added=DAY), {"price": 1999, "added": DAY}]),
     (Post, [types.SimpleNamespace(tags=[types.SimpleNamespace(name="tea")])]),
 ]

@@ -69,6 +69,8 @@ def records(release):
 def recorded_calls(release, encoding):
     """Return the typed calls of a release in one encoding, by their case."""
     calls = map(json.loads, (records(release) / "typed_calls.jsonl").read_text().splitlines())
+    # This dict has an unknown field and lacks a known one, which is refused as a rename since 0.11.
+    calls = (call for call in calls if call["case"] != "dict_as_dataclass")
     return {call["case"]: call for call in calls if call["encoding"] == encoding}
 
 

@@ -8,13 +8,14 @@ the first to check when a new version breaks a test:
                     __pydantic_post_init__, __pydantic_root_model__, __pydantic_serializer__, __pydantic_validator__
     of a function   raw_function, under validate_call; decorator_info, under a decorator such as field_serializer
     of an instance  __pydantic_extra__, __pydantic_fields_set__, and in the state of a secret _secret_value
+    of the core     the argument _use_prebuilt of SchemaValidator
     of SQLModel     __sqlmodel_relationships__, _sa_instance_state
 
 Marks, such as ``PlainSerializer``, are known by the names of their classes. ``_shapes/_generics.py`` reads
 ``__pydantic_generic_metadata__`` too.
 """
 
-from ._arrival import changed_paths, check_arrival, may_arrive_as_another_class
+from ._arrival import changed_paths, check_arrival, detached, may_arrive_as_another_class
 from ._instances import SECRET, fields_in_state, validates_calls
 from ._resolve import shape_of_marked, shape_of_type, shape_of_unknown, shape_of_whole, with_constraints
 from ._serializing import DUMPER
@@ -27,6 +28,7 @@ __all__ = [
     "changed_paths",
     "check_arrival",
     "converted",
+    "detached",
     "fields_in_state",
     "mark_unset",
     "may_arrive_as_another_class",

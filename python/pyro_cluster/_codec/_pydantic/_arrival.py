@@ -4,18 +4,20 @@ from __future__ import annotations
 
 import collections
 import contextlib
+import dataclasses
 import datetime
+import enum
 import json
+import sys
 from collections import abc
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from .._losses import IS_COMPARING
 from .._shapes._columns import have_exact_keys
 from .._shapes._containers import Entries, Items, is_sequence
-from .._shapes._plain import SCALARS, is_record_class
+from .._shapes._plain import SCALARS, is_record_class, is_subclass
 from .._shapes._records import MISSING, Field, Record
-from .._shapes._shape import Mismatch, Part, Shape
+from .._shapes._shape import Mismatch, Part, Reading, Shape, Writing, unwrapped
 from .._shapes._unions import Union
 from ._cutting import fields_as_dict
 from ._model_field import ModelField
@@ -61,47 +63,129 @@ def check_arrival(shape: Shape, sent: Any, arrived: Any) -> None:
             raise error.below(shape.spell(step)) from None
 
 
-def changed_paths(shape: Shape, sent: Any, arrived: Any, is_result: bool, must_stay: bool = False) -> Iterator[str]:
-    """Yield the places at which a value has changed, other than by a conversion that the manual lists.
+class _Before(enum.Enum):
+    """What has happened to a value before it was sent, and so must not change it again."""
 
-    What a validator makes of a value that it sees for the first time is such a conversion. So a value ``must_stay``
-    only within a model, which has been validated already, and where code gets another form than the sender has given.
+    NOTHING = enum.auto()
+    HOOK = enum.auto()
+    """It is within a plain record whose ``__post_init__`` has run. No validator has seen it."""
+    VALIDATION = enum.auto()
+
+
+def changed_paths(shape: Shape, sent: Any, arrived: Any, writing: Writing, reading: Reading) -> list[str]:
+    """Return the places at which a value has changed, other than by a conversion that the manual lists.
+
+    ``writing`` and ``reading`` are those by which it has been read back.
     """
-    if is_result and isinstance(shape, Model):
-        sent = shape.as_sent(sent)
-    is_model = isinstance(shape, Model | Root)
-    meets_wire_form = shape.is_opaque or (shape.reads_input and type(sent) not in (*SCALARS, list, dict))
-    if not must_stay and (is_model or (shape.runs_code and meets_wire_form)):
-        must_stay = shape.holds(sent)
-    if not (must_stay or shape.has_code):
-        return
-
-    pairs = _compared_parts(shape, sent, arrived)
-    if pairs is None:
-        is_set_with_code = isinstance(sent, abc.Set) and (shape.has_models or shape.has_serializers)
-        if (must_stay or is_set_with_code) and shape.holds(sent) and not _is_same(sent, arrived):
-            yield ""
-        return
-    paths = [
-        shape.spell(step) + path
-        for (step, part, sent_part), arrived_part in pairs
-        for path in changed_paths(part, sent_part, arrived_part, is_result, must_stay)
-    ]
-    # To look for another order takes long, so that is done only if something seems changed.
-    if paths and (must_stay or not (isinstance(shape, Items) and _is_reordered(sent, arrived))):
-        yield from paths
+    return _Comparison(writing, reading).paths(shape, sent, arrived, _Before.NOTHING)
 
 
-def _compared_parts(shape: Shape, sent: Any, arrived: Any) -> list[tuple[Part, Any]] | None:
+@dataclasses.dataclass
+class _Comparison:
+    """What code makes of a value that it sees for the first time is a conversion, and no change.
+
+    So a value must stay as it is only within an instance whose code has run already, and where code gets another form
+    than the sender has given.
+    """
+
+    writing: Writing
+    reading: Reading
+
+    def paths(self, shape: Shape, sent: Any, arrived: Any, before: _Before) -> list[str]:
+        is_model = isinstance(shape, Model | Root)  # Its own validators count for the shape above it.
+        if before is _Before.NOTHING and not (shape.may_change or is_model):
+            return []
+        if type(sent) in SCALARS and type(sent) is type(arrived) and sent == arrived and not shape.has_models:
+            return []
+        sent = self._as_sent(shape, sent)
+        has_validator = shape.runs_code and not isinstance(unwrapped(shape), Model)
+        if before is _Before.HOOK and (has_validator or not shape.holds(sent)):
+            paths = self.paths(shape, sent, arrived, _Before.NOTHING)
+            return paths or ([] if self._is_converted_to(shape, sent, arrived) else [""])
+
+        meets_wire_form = shape.is_opaque or (shape.reads_input and type(sent) not in (*SCALARS, list, dict))
+        if is_model or (shape.runs_code and meets_wire_form):
+            before = _Before.VALIDATION if shape.holds(sent) else before
+        elif shape.has_hook and shape.holds(sent):
+            before = _Before.HOOK
+
+        pairs = _compared_parts(shape, sent, arrived, self.writing.is_result, before)
+        if pairs is None:
+            return self._paths_of_whole(shape, sent, arrived, before)
+        paths = [
+            shape.spell(step) + path
+            for (step, part, sent_part), arrived_part in pairs
+            for path in self.paths(part, sent_part, arrived_part, before)
+        ]
+        # To look for another order takes long, so that is done only if something seems changed.
+        if paths and before is _Before.NOTHING and isinstance(shape, Items):
+            items = [self._as_sent(unwrapped(shape.item), item) for item in sent]
+            return [] if _is_reordered(items, arrived) else paths
+        return paths
+
+    def _paths_of_whole(self, shape: Shape, sent: Any, arrived: Any, before: _Before) -> list[str]:
+        """Compare a value whose parts cannot be paired with those that have arrived, as in a set."""
+        is_set = isinstance(sent, abc.Set) and isinstance(shape, Items)
+        if is_set and shape.may_change:
+            parts = shape.parts(sent)
+            if any(self.paths(part, item, self._converted(part, item), before) for _, part, item in parts):
+                return [""]
+        if before is _Before.NOTHING or not shape.holds(sent) or _is_same(sent, arrived):
+            return []
+        is_conversion = (is_set or not shape.may_change) and _is_same(self._converted(shape, sent), arrived)
+        return [] if is_conversion else [""]
+
+    def _as_sent(self, shape: Shape, value: Any) -> Any:
+        """Return the model or the list that has been written in place of a result."""
+        if not self.writing.is_result:
+            return value
+        if isinstance(shape, Model | Root) and not isinstance(value, shape.cls):
+            with contextlib.suppress(Mismatch):  # It is converted already, unless a property has made a new object.
+                return shape.converted(value, self.writing)
+        _, items = (self.writing.collected or {}).get(id(value), (value, value))
+        return items
+
+    def _converted(self, shape: Shape, value: Any) -> Any:
+        """Return a part as it would arrive by itself, without the code of what is around it."""
+        try:
+            return shape.load(detached(shape.dump(value, self.writing)), self.reading)
+        except Exception:  # noqa: BLE001 - a validator may need the other fields
+            return value
+
+    def _is_converted_to(self, shape: Shape, sent: Any, arrived: Any) -> bool:
+        first = self._converted(shape, sent)
+        if _is_same(first, arrived):
+            return True
+        cannot_be_known = first is sent and not shape.holds(sent)
+        return cannot_be_known or not _is_same(first, self._converted(shape, sent))  # A default or a salt may vary.
+
+
+def detached(data: Any) -> Any:
+    """Copy plain data, so that code which changes it changes neither the message nor the sender's value."""
+    kind = type(data)
+    if kind is dict:
+        return {key: item if type(item) in SCALARS else detached(item) for key, item in data.items()}
+    if kind is list or kind is tuple:
+        return kind(data if SCALARS.issuperset(map(type, data)) else map(detached, data))
+    return kind(bytearray(data)) if kind in (bytearray, memoryview) else data
+
+
+def _compared_parts(
+    shape: Shape, sent: Any, arrived: Any, is_result: bool, before: _Before
+) -> list[tuple[Part, Any]] | None:
     """Pair each sent part with the part that has arrived. Return None if only the whole values can be compared."""
     parts = list(shape.parts(sent))
     if isinstance(shape, Union):
+        if not parts and is_result and sent is not None and shape.has_models:  # A row or a dict has been converted.
+            parts = [(step, part, sent) for step, part, _ in shape.parts(arrived)]
         return [(part, arrived) for part in parts] or None
     if isinstance(shape, Record) and shape.holds(arrived):
         if not parts:  # it is an object such as a row of a database
             parts = [(field.name, field.shape, shape.attribute(sent, field)) for field in shape.fields]
         by_name = {name: item for name, _, item in shape.parts(arrived)}
-        names = {field.name for field in shape.fields if _is_meant_to_arrive(field, sent)}
+        omits_excluded = is_result or before is _Before.VALIDATION
+        fields = [field for field in shape.fields if not (field.is_excluded and omits_excluded)]
+        names = {field.name for field in fields if _is_meant_to_arrive(field, sent)}
         return [(part, by_name.get(part[0])) for part in parts if part[0] in names and part[2] is not MISSING]
     items = [item for _, _, item in shape.parts(arrived)]
     has_other_keys = isinstance(shape, Entries) and parts and items and not _is_same(_keys(sent), _keys(arrived))
@@ -129,15 +213,17 @@ def _keys(entries: abc.Mapping[Any, Any]) -> dict[Any, None]:
 def _is_same(sent: Any, arrived: Any) -> bool:
     """Report whether two values are equal, or are written the same. Those that cannot be compared count as the same."""
     try:
-        if sent == arrived:
-            return True
-    except TypeError, ValueError:  # arrays and data frames have no plain equality
+        is_equal: bool | None = bool(sent == arrived)
+    except Exception:  # noqa: BLE001 - arrays and data frames have no plain equality, and __eq__ may raise anything
         if hasattr(type(sent), "equals"):
             return bool(sent.equals(arrived))
+        is_equal = None
+    if is_equal:
+        return True
     try:
         return repr(_comparable(sent, _as_text)) == repr(_comparable(arrived, _as_text))
     except TypeError, ValueError:
-        has_equality = any("__eq__" in vars(cls) for cls in type(sent).__mro__[:-1]) and (sent == arrived) is False
+        has_equality = is_equal is not None and any("__eq__" in vars(cls) for cls in type(sent).__mro__[:-1])
         return type(sent) is type(arrived) and not has_equality
 
 
@@ -156,22 +242,22 @@ def _paired(shape: Shape, sent: Any, arrived: Any) -> Iterator[tuple[Part, Part]
 
 def _are_among(items: Any, sent: Any) -> bool:
     def count(values: Any) -> collections.Counter[str]:
-        return collections.Counter(repr((_classes_within(each), _comparable(each))) for each in values)
+        return collections.Counter(repr((classes_within(each), _comparable(each))) for each in values)
 
     with contextlib.suppress(TypeError, ValueError):
         return count(items) <= count(sent)
     return False
 
 
-def _classes_within(value: Any) -> list[type]:
+def classes_within(value: Any) -> list[type]:
     """Return the classes of all records in a value, also of those in the fields of others."""
     if is_record_class(type(value)) and not isinstance(value, abc.Mapping):
         names = getattr(value, "__struct_fields__", [each.name for each in getattr(value, "__attrs_attrs__", ())])
         fields = fields_as_dict(value) or {name: getattr(value, name, None) for name in names}
-        return [type(value), *_classes_within(dict(sorted(fields.items())))]
+        return [type(value), *classes_within(dict(sorted(fields.items())))]
     items = value.values() if isinstance(value, abc.Mapping) else value if is_sequence(value) else ()
     own = [type(value)] if hasattr(value, "_fields") else []
-    return own + [cls for item in items for cls in _classes_within(item)]
+    return own + [cls for item in items for cls in classes_within(item)]
 
 
 def _check_nothing_is_lost(sent: Any, arrived: Any) -> None:
@@ -181,7 +267,7 @@ def _check_nothing_is_lost(sent: Any, arrived: Any) -> None:
     """
     if isinstance(sent, abc.Set) and is_sequence(arrived) and len(sent) == len(arrived) and _are_among(arrived, sent):
         return  # a set has had no order to lose
-    if _classes_within(sent) == _classes_within(arrived):
+    if classes_within(sent) == classes_within(arrived):
         with contextlib.suppress(TypeError, ValueError):  # numpy's arrays have no plain equality
             if _comparable(sent) == _comparable(arrived) or sent == arrived:
                 return
@@ -201,9 +287,6 @@ def _comparable(value: Any, spell_key: Callable[[Any], Any] | None = None) -> An
         return sorted(items, key=repr) if isinstance(value, abc.Set) else items
     if isinstance(value, datetime.timedelta):
         return value.total_seconds()
-    token = IS_COMPARING.set(True)
-    try:
-        data = plain_of_pydantic(value)
-    finally:
-        IS_COMPARING.reset(token)
+    is_array = is_subclass(type(value), "numpy", "ndarray")  # A serializer may have sent a subclass.
+    data = plain_of_pydantic(sys.modules["numpy"].asarray(value) if is_array else value)
     return _comparable(data, spell_key) if isinstance(data, dict | list) else data

@@ -5,7 +5,7 @@ from __future__ import annotations
 import collections
 from typing import Any
 
-from .._shapes._plain import FLAT, SCALARS, is_model_class
+from .._shapes._plain import SCALARS, is_model_class
 from .._shapes._records import Record, is_dict
 from .._shapes._shape import Shape
 
@@ -38,13 +38,6 @@ def copied(data: Any) -> Any:
     if kind in _SEQUENCES:
         return kind(data if SCALARS.issuperset(map(type, data)) else map(copied, data))
     return data
-
-
-def is_flat(value: object) -> bool:
-    """Report whether a value has no fields or keys, of which some might not be meant to travel."""
-    if isinstance(value, list | tuple | set | frozenset) and not hasattr(value, "_fields"):
-        return all(map(is_flat, value))
-    return isinstance(value, FLAT)
 
 
 def unhinted_names(shape: Shape, value: object) -> set[str]:

@@ -11,7 +11,6 @@ from .._shapes._fields import Resolve
 from .._shapes._generics import annotated, bindings_by_base, substitute
 from .._shapes._records import MISSING
 from ._defaults import Conversion
-from ._instances import is_root_model
 from ._model_field import ModelField
 from ._models import Model, Serialized, config_of
 from ._own_dumps import overrides_dump
@@ -77,20 +76,11 @@ def of_model(hint: Any, resolve: Resolve) -> list[ModelField]:
             validates_default=bool(info.validate_default or config_of(cls).get("validate_default")),
             reads_input=bool({name, "*"} & read_first) or _reads_input(info),
             is_encoded=_has_mark(annotated(bare, marks), _ENCODINGS),
-            has_serializer=has_serializer,
+            has_alias_path=_has_alias_path(info),
             is_sent_whole=any(type(mark).__name__ == "SerializeAsAny" for mark in marks),
         )
         fields.append(field)
     return fields
-
-
-def reads_whole_input(cls: Any) -> bool:
-    """Report whether code of a model gets the data of the whole model before pydantic does."""
-    decorators = cls.__pydantic_decorators__
-    validators = [*decorators.model_validators.values(), *decorators.root_validators.values()]
-    if is_root_model(cls):
-        validators += decorators.field_validators.values()
-    return any(each.info.mode != "after" for each in validators)
 
 
 def has_code(cls: Any) -> bool:
@@ -105,9 +95,12 @@ def _decorated_names(*tables: Any) -> set[str]:
 
 
 def _reads_input(info: Any) -> bool:
+    return _has_alias_path(info) or _has_mark(annotated(info.annotation, info.metadata), EARLY_VALIDATORS)
+
+
+def _has_alias_path(info: Any) -> bool:
     aliases = getattr(info.validation_alias, "choices", [info.validation_alias])
-    has_path = any(len(getattr(each, "path", ())) > 1 for each in aliases)
-    return has_path or _has_mark(annotated(info.annotation, info.metadata), EARLY_VALIDATORS)
+    return any(len(getattr(each, "path", ())) > 1 for each in aliases)
 
 
 def _has_mark(hint: Any, names: frozenset[str]) -> bool:

@@ -22,6 +22,26 @@ def is_root_model(cls: Any) -> bool:
     return bool(getattr(cls, "__pydantic_root_model__", False))
 
 
+def reads_whole_input(cls: Any) -> bool:
+    """Report whether code of a model gets the data of the whole model before pydantic does."""
+    decorators = cls.__pydantic_decorators__
+    validators = [*decorators.model_validators.values(), *decorators.root_validators.values()]
+    if is_root_model(cls):
+        validators += decorators.field_validators.values()
+    return any(each.info.mode != "after" for each in validators)
+
+
+def has_own_hook(cls: Any) -> bool:
+    """Report whether the application has overridden a method that runs when a model is made."""
+    if not is_model_class(cls):
+        return hasattr(cls, "__post_init__")
+    names = ["model_post_init", "model_validate"]
+    if not cls.model_config.get("table"):  # SQLAlchemy gives each table an __init__.
+        names.append("__init__")
+    modules = [str(getattr(getattr(cls, name), "__module__", "")) for name in names]
+    return any(module.partition(".")[0] not in ("pydantic", "sqlmodel") for module in modules)
+
+
 def fields_in_state(state: dict[Any, Any]) -> tuple[dict[Any, Any], set[str]] | None:
     """Return the fields and the unset names of a model that a sender without hints has written, or else None."""
     if "__pydantic_fields_set__" not in state:

@@ -23,8 +23,7 @@ _STABLE_FACTORIES = (list, dict, set, frozenset, tuple, str, bytes, int, float, 
 @dataclasses.dataclass(eq=False)
 class ModelField(Field):
     has_validators: bool = False
-    has_serializer: bool = False
-    """Whether a method of the model serializes it."""
+    has_alias_path: bool = False
     is_sent_whole: bool = False
     may_be_excluded: bool = False
     runs_code: bool = False

@@ -2,22 +2,27 @@
 
 from __future__ import annotations
 
+import collections
 import contextlib
 import dataclasses
 import functools
 import sys
-from collections.abc import Collection, Iterator
+import types
+from collections.abc import Collection, Iterator, Mapping
 from typing import Any, get_origin
 
 from .._notes import Notes
-from .._shapes._containers import collected
-from .._shapes._plain import FOR_HTTP, SCALARS, is_model_class, is_record_class
+from .._shapes._containers import Entries, Items, Row, collected, is_sequence
+from .._shapes._leaves import Leaf
+from .._shapes._plain import FOR_HTTP, SCALARS, is_model_class
+from .._shapes._record_kinds import Dataclass
 from .._shapes._records import MISSING, Field, Record, is_dict, log, may_have_fields, row_as_dict
-from .._shapes._shape import MAX_FAULTS, Convert, Fits, Mismatch, Part, Reading, Shape, Step, Wrapper, Writing
-from ._cutting import copied, fields_as_dict, is_flat, unhinted_names, without_keys
-from ._instances import is_root_model, load_expired_rows
+from .._shapes._shape import MAX_FAULTS, Convert, Fits, Mismatch, Part, Reading, Role, Shape, Step, Wrapper, Writing
+from .._shapes._unions import Union
+from ._cutting import copied, fields_as_dict, unhinted_names, without_keys
+from ._instances import has_own_hook, is_root_model, load_expired_rows, reads_whole_input
 from ._model_field import ModelField
-from ._own_dumps import dumps_as_a_whole, is_pydantic_class, masked_names, overrides_dump
+from ._own_dumps import computed_fields, dumps_as_a_whole, is_pydantic_class, masked_names, overrides_dump
 from ._serializing import DUMPER, serialize, serialized
 
 _SERIALIZED = Writing(DUMPER, drops_unhinted_fields=True, is_serialized=True)
@@ -38,6 +43,9 @@ class Model(Record):
         self.forbids_extra_fields = config.get("extra") == "forbid"
         self.validates_by_name = bool(config.get("validate_by_name") or config.get("populate_by_name"))
         self.has_own_form = bool(cls.__pydantic_decorators__.model_serializers)
+        self.has_own_dump = dumps_as_a_whole(cls)
+        self.has_hook = has_own_hook(cls)
+        self.reads_whole_input = reads_whole_input(cls)
         self.origin = getattr(cls, "__pydantic_generic_metadata__", {}).get("origin") or cls
 
     @property
@@ -77,30 +85,11 @@ class Model(Record):
         """The fields of a dataclass with ``init=False``, which pydantic does not take from its input."""
         return [field for field in self.fields if not field.is_in_init]
 
-    def _needs_conversion(self, value: Any) -> bool:
-        """Report whether a result of another class must be converted to this model before it is dumped.
+    def knows(self, key: object) -> bool:
+        return super().knows(key) or key in computed_fields(self.cls)
 
-        Otherwise the fields are sent as they are, so that the model's validators run only once, at the receiver.
-        """
-        if self._config.get("table"):  # SQLModel runs none of that code for a table
-            return False
-        if self.has_own_form or any(field.has_serializer for field in self.fields):
-            return True
-        reads_whole = any(
-            each.info.mode != "after" for each in self.cls.__pydantic_decorators__.model_validators.values()
-        )
-        reading_fields = [field for field in self.fields if field.reads_input]
-        if not reads_whole and not reading_fields:
-            return False  # Return before all fields are read, which would make a dataclass row load its relationships.
-        given = fields_as_dict(value)
-        if reads_whole:
-            return given is None or not given.keys() <= self.by_key.keys()
-        for field in reading_fields:
-            names = (*field.aliases, field.name)
-            items = [given.get(name) if given is not None else getattr(value, name, None) for name in names]
-            if not all(map(is_flat, items)):
-                return True
-        return False
+    def _advice_for_rename(self, old: str, new: Field) -> str:
+        return f"give `{new.name}` the option validation_alias=AliasChoices({new.name!r}, {old!r})"
 
     def dump(self, value: Any, writing: Writing) -> Any:
         """Dump an instance, a dict, or a result of another class that has the model's fields.
@@ -110,31 +99,27 @@ class Model(Record):
             User(name="bo")                     # pydantic dumps it in one call
             Admin(name="bo", token="t")         # a subclass dumps itself, and loses its own fields
             {"name": "bo", "token": "t"}        # as an argument it would keep the token, for the receiver to judge
-            UserRow(name="bo", token="t")       # its attributes are read
+            UserRow(name="bo", token="t")       # it is converted to a User, and so is the dict
         """
         if type(value) is self.cls and (data := self._dump_at_once(self._serializer, value)):
             return data
-        value = row_as_dict(value)
-        if self.holds(value):
+        # A generic model with other type arguments has not met the validators of these.
+        if isinstance(value, self.cls if writing.is_result else self.origin):
             self._warn_of_relationships(value)
             if self.has_own_form:
                 return serialized(self.cls, value, self._serializer, may_mask=self._has_type_arguments)
             return self._dump_other_model(value, writing)
-        if is_dict(value):
-            if writing.drops_unhinted_fields and not writing.is_serialized and self._needs_conversion(value):
-                return self._dump_converted(value, writing)
+        would_serialize_twice = (
+            writing.is_serialized and is_dict(value) and (self.has_own_dump or self._serialized_keys)
+        )
+        if writing.is_result and _stands_for_a_record(value) and not would_serialize_twice:
+            return self._dump_converted(value, dataclasses.replace(writing, is_serialized=False))
+        if is_dict(value := row_as_dict(value)):
             return Shape.dump(self, value, writing) if self.has_own_form else self._dump_dict(value, writing)
         if not (writing.drops_unhinted_fields and may_have_fields(value)):
             return self._dump_other_type(value, writing)
-
-        # It is an object of another class.
-        if is_pydantic_class(type(value)) and (self.keeps_extra_fields or dumps_as_a_whole(type(value))):
+        if self._must_dump_itself(value):
             return self._dump_other_model(value, writing)
-        if self._needs_conversion(value):
-            dump = self._dump_converted if self._can_convert(value) else self._dump_other_model
-            return dump(value, writing)
-        if self.keeps_extra_fields and is_record_class(type(value)):
-            return Shape.dump(self, value, writing)
         return self._dump_attributes(value, writing)
 
     def _warn_of_relationships(self, row: object) -> None:
@@ -152,6 +137,8 @@ class Model(Record):
                 )
 
     def dump_all(self, values: Collection[Any], writing: Writing) -> list[Any]:
+        if writing.is_result and not writing.is_serialized:
+            values = self._all_converted(values, writing)
         if {self.cls}.issuperset(map(type, values)) and (data := self._dump_at_once(self._of_lists, list(values))):
             return list(data)
         return super().dump_all(values, writing)
@@ -175,63 +162,121 @@ class Model(Record):
         except Mismatch:
             return None
 
-    def as_sent(self, result: Any) -> Any:
-        """Return the model that is written in place of a result of another class, or else that result."""
-        value = row_as_dict(result)
-        is_record = is_dict(value) or may_have_fields(value)
-        if self.holds(value) or not is_record or not (self._needs_conversion(value) and self._can_convert(value)):
-            return result
-        with contextlib.suppress(Exception):  # it has worked once, but a validator may have used up an iterator
-            return self._converted(value)[0]
-        return result
+    # Converting a result of another class
 
-    def _converted(self, value: object) -> tuple[Any, Collection[str]]:
-        """Let pydantic convert a result to the hinted model, since only the model knows which data it reads.
+    def converted(self, source: Any, writing: Writing) -> Any:
+        """Return the instance that a result stands for. Each result is converted once, since defaults may vary."""
+        made = {} if writing.converted is None else writing.converted
+        place = id(source), self.cls
+        if place not in made:
+            made[place] = source, self._validated(self.input_of(source, writing))
+        return made[place][1]
 
-        Also return the names of the fields that the result has serialized itself.
-        """
-        has_crossed_aliases = any(alias in self.usual_keys for field in self.fields for alias in field.aliases)
-        by_alias = not (has_crossed_aliases and is_dict(value))  # the dict may be a dump
-        options: dict[str, object] = {"strict": False, "from_attributes": True, "by_name": True, "by_alias": by_alias}
-        if self.forbids_extra_fields:
-            options["extra"] = "ignore"  # the unhinted keys of a dict are to be dropped, not refused
-        dumped: dict[str, Any] = {}
-        given = fields_as_dict(value)
-        if given is not None:  # a validator expects a dict, and may change it
-            properties = () if is_dict(value) else self.by_key.keys() - given.keys()
-            given |= {name: getattr(value, name) for name in properties if hasattr(value, name)}
-            dumped, hidden = self._own_dump(value, DUMPER)
-            value = copied({name: item for name, item in (given | dumped).items() if name not in hidden})
+    def _all_converted(self, values: Collection[Any], writing: Writing) -> Collection[Any]:
+        """Convert the items of a list, so that one call can dump them, unless a model among them needs care."""
+        examples = dict(zip(map(type, values), values, strict=True))
+        if any(is_pydantic_class(cls) or not _stands_for_a_record(each) for cls, each in examples.items()):
+            return values
+        instances: list[Any] = []
         try:
-            return self.cls.__pydantic_validator__.validate_python(value, **options), dumped
-        except ValueError as error:
-            raise explained(error) from None
+            for value in values:
+                instance = self.converted(value, writing)
+                instances.append(value if self.nested_fields and self._masking_fields(value) else instance)
+        except Mismatch as error:
+            raise error.below(f"[{len(instances)}]") from None
+        return instances
 
     def _dump_converted(self, source: Any, writing: Writing) -> Any:
-        if writing.collected is not None and is_dict(source):  # Another alternative of a union may need the items too.
-            lazy = {key: iter(collected(item, writing)) for key, item in source.items() if isinstance(item, Iterator)}
-            source = {**source, **lazy}
-        instance, dumped = self._converted(source)
+        instance = self.converted(source, writing)
         data = self.dump(instance, writing)
+        if self._must_dump_itself(source):  # What it has serialized must not be serialized again.
+            own = self._dump_other_model(source, writing)
+            if self.has_own_form:
+                return own
+            return data | {key: own[key] for key in own.keys() & data.keys() & self._serialized_keys}
+        for field, item in self._masking_fields(source) if isinstance(data, dict) else ():
+            if field.key in data:
+                data[field.key] = self._dump_field(field, item, writing)
+                object.__setattr__(instance, field.name, item)  # The data is compared with that.
+        return data
 
-        # pydantic has read the attributes of nested models, and so has passed over their serializers.
-        for field in self.nested_fields if isinstance(data, dict) else ():
+    @functools.cached_property
+    def _serialized_keys(self) -> set[str]:
+        return {field.key for field in self.fields if field.shape.has_serializers or field.shape.has_custom_dumps}
+
+    def _masking_fields(self, source: Any) -> list[tuple[Field, Any]]:
+        """Return the fields with models whose serializers pydantic may pass over, since it reads their attributes."""
+        cls: Any = type(source)
+        masked = masked_names(cls) if is_pydantic_class(cls) else ()
+        found = []
+        for field in self.nested_fields:
             if is_dict(source):
                 item = next((source[name] for name in (*field.aliases, field.name) if name in source), None)
             else:
-                item = self.attribute(source, field)
-            if field.key in data and field.name not in dumped and _has_masking_model(field.shape, item):
-                data[field.key] = self._dump_field(field, item, writing)
-        return data
+                item = None if field.name in masked else self.attribute(source, field)
+            if _has_masking_model(field.shape, item):
+                found.append((field, item))
+        return found
 
-    def _can_convert(self, value: Any) -> bool:
-        """Report whether a conversion would keep what a model of another class masks, and not serialize it twice."""
+    def _must_dump_itself(self, value: Any) -> bool:
+        """Report whether it is a model whose attributes would show what it masks, or would be serialized twice."""
         cls: Any = type(value)
-        masked = masked_names(cls) if is_pydantic_class(cls) else frozenset()
-        fields = [field for key, field in self.by_key.items() if key in masked]
-        is_read_by_attributes = fields_as_dict(value) is None
+        if not is_pydantic_class(cls):
+            return False
+        if self.keeps_extra_fields or dumps_as_a_whole(cls):
+            return True
+        fields = [field for key, field in self.by_key.items() if key in masked_names(cls)]
+        is_read_by_attributes = self.reads_whole_input and fields_as_dict(value) is None
         has_serializers = self.has_own_form or any(field.shape.has_serializers for field in fields)
-        return not (fields and (is_read_by_attributes or has_serializers))
+        return bool(fields) and (is_read_by_attributes or has_serializers)
+
+    def input_of(self, source: Any, writing: Writing) -> Any:
+        """Return what pydantic is to validate in place of a result."""
+        if self._must_dump_itself(source):
+            return self._dump_other_model(source, dataclasses.replace(writing, is_result=False))
+        if self.reads_whole_input:  # Only the validator knows what it reads. It may change a dict.
+            given = fields_as_dict(source := row_as_dict(source))
+            if given is None:
+                return source
+            return copied(given if is_dict(source) else _with_own_dump(self, source, given))
+        given = _input_of_record(self, source, writing)
+        return types.SimpleNamespace(**given) if self._has_alias_paths and not is_dict(source) else given
+
+    @functools.cached_property
+    def _has_alias_paths(self) -> bool:
+        """Whether an alias may lead into an object, which pydantic follows only from another object."""
+        return is_model_class(self.cls) and any(field.has_alias_path for field in self.fields)
+
+    @functools.cached_property
+    def _options(self) -> dict[str, Any]:
+        models = [each for each in self.reachable if isinstance(each, Model)]
+        has_crossed_aliases = any(key in each.usual_keys for each in models for f in each.fields for key in f.aliases)
+        options = {"strict": False, "from_attributes": True, "by_name": True, "by_alias": not has_crossed_aliases}
+        # The unhinted keys that a validator has been shown are to be dropped, and not refused.
+        return {**options, "extra": "ignore"} if self.forbids_extra_fields and self.reads_whole_input else options
+
+    @functools.cached_property
+    def _validator(self) -> Any:
+        if self._has_type_arguments:
+            with contextlib.suppress(TypeError, RuntimeError):  # pydantic has no schema for an argument
+                return sys.modules["pydantic"].TypeAdapter(self._hint).validator
+        return self.cls.__pydantic_validator__
+
+    def _validated(self, given: Any) -> Any:
+        has_assigned = self.assigned_fields and isinstance(given, dict)
+        assigned = {f.name: given.pop(f.name) for f in self.assigned_fields if f.name in given} if has_assigned else {}
+        try:
+            if self._config.get("table"):  # SQLModel validates a table in no other way.
+                return self.cls.model_validate(given)
+            options = self._options if isinstance(given, dict) else self._options | {"by_alias": True}
+            instance = self._validator.validate_python(given, **options)
+        except (TypeError, ValueError) as error:
+            raise explained(error) from None
+        for name, item in assigned.items():
+            object.__setattr__(instance, name, item)
+        return instance
+
+    # Dumping another model
 
     def _dump_other_model(self, value: Any, writing: Writing) -> Any:
         """Let a model dump itself, since it may hide or mask a field, and keep the hinted part of that."""
@@ -284,6 +329,108 @@ class Model(Record):
         is_model = is_model_class(type(value))
         aliases = [alias for alias in field.aliases if not (is_model and alias in self.usual_keys)]
         return (*aliases, field.name)
+
+
+def _stands_for_a_record(value: object) -> bool:
+    is_record = is_dict(row_as_dict(value)) or may_have_fields(value)
+    return is_record and not is_root_model(type(value))
+
+
+def _input_of(shape: Shape, value: Any, writing: Writing) -> Any:
+    """Return pydantic's input for a part of a result, so that it takes all that the shapes would.
+
+    By itself, it makes no dataclass of a row, and no ``str`` of a UUID. A validator that reads the input gets it as it is.
+    """
+    if type(value) in SCALARS:
+        return value
+    if isinstance(shape, Leaf):
+        if type(value) is memoryview:  # Some drivers of databases return that for bytes.
+            return bytes(value)
+        return value if shape.holds(value) else shape.dump(value, writing)
+    if isinstance(shape, Wrapper) and (isinstance(shape.inner, Model) or not shape.reads_input):
+        is_other_root = is_root_model(type(value)) and not shape.holds(value)
+        if is_other_root:
+            value, _ = DUMPER.root_of(value, shape.has_serializers)
+        return value if shape.is_root and shape.holds(value) else _input_of(shape.inner, value, writing)
+    if is_root_model(type(value)) and isinstance(shape, Items | Row | Entries | Record):
+        return _input_of(shape, DUMPER.root_of(value, shape.has_serializers)[0], writing)
+    if isinstance(shape, Union):
+        value = collected(value, writing) if list in shape.wire and not shape.holds(value) else value
+        possible = [own] if (own := shape.alternative_of(value)) else shape.with_tags_of(value)
+        if len(possible) == 1:
+            return _input_of(possible[0], value, writing)
+        return copied(value) if shape.has_models or shape.has_code else shape.dump(value, writing)
+    if isinstance(shape, Record) and (is_dict(value) or not shape.holds(value)) and _stands_for_a_record(value):
+        if isinstance(shape, Model):
+            is_made_by_pydantic = not shape.assigned_fields and not config_of(shape.cls).get("table")
+            return shape.input_of(value, writing) if is_made_by_pydantic else shape.converted(value, writing)
+        if shape.is_unknown_to_pydantic or (isinstance(shape, Dataclass) and shape.assigned_names):
+            return shape.load(shape.dump(value, writing), Reading(role=Role.RESULT))
+        return _input_of_record(shape, value, writing)
+    if isinstance(shape, Items | Row) and is_sequence(value := collected(value, writing)):
+        items = [_input_of_part(shape, part, writing) for part in shape.parts(value)]
+        return items if len(items) == len(value) else copied(value)
+    if isinstance(shape, Entries) and not shape.is_opaque and type(value) is not collections.defaultdict:
+        if not isinstance(value, Mapping):
+            return shape.dump(value, dataclasses.replace(writing, is_result=False))
+        return {
+            _input_of(shape.key, part[0], writing): _input_of_part(shape, part, writing) for part in shape.parts(value)
+        }
+    return copied(value)
+
+
+def _input_of_part(whole: Shape, part: Part, writing: Writing) -> Any:
+    step, shape, item = part
+    try:
+        return _input_of(shape, item, writing)
+    except Mismatch as error:
+        raise error.below(whole.spell(step)) from None
+
+
+def _input_of_record(record: Record, source: Any, writing: Writing) -> dict[Any, Any]:
+    """Return the hinted fields of a dict or an object. No other attribute is read, since that may load a relationship."""
+    has_keys = type(source) is dict or is_dict(source := row_as_dict(source))
+    given = source if has_keys else _attributes(record, source)
+    found = {}
+    for key, item in given.items():
+        field = record.by_key.get(key)
+        if field is None:
+            if record.keeps_extra_fields:
+                found[key] = copied(item)
+        elif field.is_encoded and not has_keys:  # Only a dict has the form that pydantic decodes.
+            found[key] = field.shape.dump(item, writing)
+        elif field.reads_input:
+            found[key] = copied(list(collected(item, writing)) if _is_lazy_list(field, item) else item)
+        elif type(item) not in SCALARS:
+            found[key] = _input_of_part(record, (field.name, field.shape, item), writing)
+        elif item is not None or field.default is not None or field.shape.holds(None):  # as for `age: int = None`
+            found[key] = item
+    return found
+
+
+def _is_lazy_list(field: Field, item: object) -> bool:
+    return isinstance(item, Iterator) and list in field.shape.wire
+
+
+def _attributes(record: Record, source: Any) -> dict[str, Any]:
+    if is_pydantic_class(type(source)):
+        return _with_own_dump(record, source, {})
+    given = (fields_as_dict(source) or {}) if record.keeps_extra_fields else {}
+    for field in record.fields:
+        for name in record.attribute_names(source, field) if field.aliases else (field.name,):
+            if (item := getattr(source, name, MISSING)) is not MISSING:
+                given[name if field.reads_input else field.name] = item
+                break
+    return given
+
+
+def _with_own_dump(record: Record, source: Any, given: dict[str, Any]) -> dict[str, Any]:
+    """Add the hinted attributes of an object to a dict. A model masks and hides its own."""
+    dumped, hidden = record.own_dump(source, DUMPER)
+    for name in record.by_key.keys() - given.keys() - dumped.keys():
+        if (item := getattr(source, name, MISSING)) is not MISSING:
+            given[name] = item
+    return {name: item for name, item in (given | dumped).items() if name not in hidden}
 
 
 def _runs_code_on_instances(cls: Any) -> bool:
@@ -353,6 +500,8 @@ class Root(Wrapper):
 
     def __init__(self, cls: Any) -> None:
         self.cls = cls
+        self.has_own_dump = dumps_as_a_whole(cls)
+        self.has_hook = has_own_hook(cls)
 
     @functools.cached_property
     def sees_all_fields(self) -> bool:
@@ -364,7 +513,9 @@ class Root(Wrapper):
         return isinstance(value, self.cls.__pydantic_generic_metadata__["origin"] or self.cls)
 
     def dump(self, value: Any, writing: Writing) -> Any:
-        if type(value) in SCALARS or not is_root_model(type(value)):
+        if writing.is_result and not writing.is_serialized and not isinstance(value, self.cls):
+            value = self.converted(value, writing)
+        if not is_root_model(type(value)):
             return self.inner.dump(value, writing)
         decorators = type(value).__pydantic_decorators__
         has_own_form = decorators.model_serializers or decorators.field_serializers
@@ -375,6 +526,18 @@ class Root(Wrapper):
                 raise
             return self.inner.dump(value.root, writing)  # pydantic cannot dump a set of models, but the shapes can
         return data if has_own_form else self.inner.dump(data, _SERIALIZED)
+
+    def converted(self, source: Any, writing: Writing) -> Any:
+        """Return the instance that a result stands for, as ``Model.converted`` does."""
+        made = {} if writing.converted is None else writing.converted
+        place = id(source), self.cls
+        if place not in made:
+            given = copied(source) if reads_whole_input(self.cls) else _input_of(self.inner, source, writing)
+            try:
+                made[place] = source, self.cls.model_validate(given, strict=False, from_attributes=True, by_name=True)
+            except (TypeError, ValueError) as error:
+                raise explained(error) from None
+        return made[place][1]
 
     def content_of(self, data: Any, notes: Notes) -> Any:
         """Unwrap the data if a sender without hints has written the model as an instance with one field."""

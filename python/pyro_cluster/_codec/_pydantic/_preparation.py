@@ -8,15 +8,16 @@ from typing import Any
 
 from .._shapes._columns import have_exact_keys
 from .._shapes._containers import ARRAYS, Entries, Items, Row
-from .._shapes._leaves import Leaf, is_leaf_of
+from .._shapes._leaves import Leaf, is_leaf_of, spells_a_float
 from .._shapes._plain import SCALARS, serpent_form
 from .._shapes._record_kinds import Dataclass, Struct
 from .._shapes._records import Record, empty_for_nil
 from .._shapes._shape import Instance, Mismatch, Reading, Role, Shape, Step, Wrapper
 from .._shapes._unions import Union
 from ._attempts import Attempt
-from ._fields import reads_whole_input
+from ._instances import reads_whole_input
 from ._models import Model, Root
+from ._renames import Suspect, Suspects
 from ._unset import UnsetFields
 from ._unset_annotation import AS_DEFAULT
 
@@ -25,6 +26,7 @@ class Preparation:
     """Makes pydantic's input for one attempt. ``unset`` chooses the fields to omit, and restores them later."""
 
     def __init__(self, root: Shape, reading: Reading, attempt: Attempt, unset: UnsetFields) -> None:
+        self.suspects: Suspects = {}
         self._root = root
         self._reading = reading
         self._notes = reading.notes
@@ -92,7 +94,7 @@ class Preparation:
             return data
 
         if isinstance(shape, Record) and isinstance(data, dict) and data.keys() != shape.usual_keys:
-            shape.note_other_version(data, self._reading)
+            self._compare_versions(shape, data)
         prepared = self._prepare_parts(shape, data)
         return self._converted(shape, prepared) if self._converts else prepared
 
@@ -176,7 +178,7 @@ class Preparation:
         if not isinstance(data, dict):
             return data
         if data.keys() != model.usual_keys and not model.has_own_form:
-            model.note_other_version(data, self._reading)
+            self._compare_versions(model, data)
 
         unwanted = {field.key for field in self._unset.omit(model, data, union, self._needs_instance)}
         if model.assigned_fields:
@@ -202,6 +204,16 @@ class Preparation:
             return prepared | self._unset.generated_values(model, data)
         return prepared
 
+    def _compare_versions(self, record: Record, data: dict[Any, Any]) -> None:
+        """Note what looks like a rename. An alias or a validator may still read the old name."""
+        if rename := record.compare_versions(data, self._reading):
+            unknown, absent = rename
+            suspect = self.suspects.setdefault(record.cls, Suspect(record))
+            suspect.unknown.update(unknown)
+            suspect.absent.update(absent)
+            if isinstance(record, Model) and record.forbids_extra_fields:
+                suspect.withheld.update(self._added_fields(record, data).intersection(unknown))
+
     def _added_fields(self, model: Model, data: dict[str, Any]) -> set[str]:
         """Return the fields that only the sender's version of a model has, and that must not be refused as extra."""
         may_be_wanted = model.has_own_form or (self._is_read_by_validator and not self._attempt.omits_all_defaults)
@@ -214,7 +226,8 @@ class Preparation:
     def _converted(self, shape: Shape, data: Any) -> Any:
         """Give data the class that its hint names, which strict validation wants."""
         if isinstance(shape, Leaf):
-            stays = shape.cls in SCALARS or (is_leaf_of(shape, bytes, bytearray) and isinstance(data, str))
+            is_scalar = shape.cls in SCALARS and not (shape.cls is float and spells_a_float(data))
+            stays = is_scalar or (is_leaf_of(shape, bytes, bytearray) and isinstance(data, str))
             return data if stays else self._loaded_if_possible(shape, data)
         if isinstance(shape, Items | Row) and isinstance(data, ARRAYS):
             with contextlib.suppress(TypeError):  # The items of a set may not be hashable yet.

@@ -21,7 +21,7 @@ from .._shapes._resolve import Resolver
 from .._shapes._shape import Instance, Shape
 from .._shapes._unions import Union
 from . import _fields
-from ._instances import is_root_model
+from ._instances import is_root_model, reads_whole_input
 from ._masks import has_json_serializer
 from ._models import AnyModel, Model, Root
 from ._own_dumps import KEEP_THE_FORM
@@ -78,7 +78,7 @@ def shape_of_unknown(hint: Any) -> Shape:
 def _model(resolver: Resolver, hint: Any, cls: Any, within_pydantic: bool) -> Shape:
     _fields.check_model(cls)
     model = Root(cls) if is_root_model(cls) else Model(cls, hint)
-    shape = Validated(hint, model, reads_input=_fields.reads_whole_input(cls), runs_code=_fields.has_code(cls))
+    shape = Validated(hint, model, reads_input=reads_whole_input(cls), runs_code=_fields.has_code(cls))
 
     def complete() -> None:
         fields = _fields.of_model(hint, lambda each: resolver.resolve(each, within_pydantic=True))
@@ -107,7 +107,7 @@ def shape_of_marked(resolver: Resolver, hint: Any, limits: Sequence[object], wit
     if resolver.for_http and _masks_for_json(marks):
         within_pydantic = True  # whatever else the hint has, the mask must not be left out
     if resolver.records_above and not within_pydantic:
-        marks = _without_needless_serializers(resolver, bare, marks)
+        marks = _without_needless_serializers(resolver, bare, _without_exclude(marks))
         hint = annotated(bare, marks)
     marks = [mark for mark in marks if _is_mark_of_pydantic(mark)]
     if not marks:
@@ -149,6 +149,17 @@ def _checked_if_possible(shape: Shape, marks: list[Any], number_classes: Sequenc
         # Release 0.10 accepts such hints, so refusing them would break programs.
         log.warning("the marks %r of a field are not checked: %s", marks, error)
         return shape
+
+
+def _without_exclude(marks: list[Any]) -> list[Any]:
+    """Take ``exclude`` out of a ``Field``. The record applies it, and pydantic would warn that it has no effect."""
+    kept = []
+    for mark in marks:
+        is_excluded = is_field(mark) and mark.exclude
+        kept += (
+            [sys.modules["pydantic"].Field(discriminator=mark.discriminator), *mark.metadata] if is_excluded else [mark]
+        )
+    return kept
 
 
 def _without_needless_serializers(resolver: Resolver, bare: Any, marks: list[Any]) -> list[Any]:

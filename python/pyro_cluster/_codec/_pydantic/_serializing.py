@@ -11,6 +11,7 @@ from typing import Any
 
 import msgspec
 
+from .._losses import Loss
 from .._shapes._plain import (
     FOR_HTTP,
     KEPT,
@@ -51,13 +52,14 @@ def serialize(dump: Callable[..., object], value: object, may_mask: bool = False
         return _plain_dump(dump, value, may_mask, **options)
     except _Unsendable as error:
         advice = "To send a class of your own, end its hint with a pydantic.PlainSerializer"
-        raise Mismatch(f"{error}. {advice}", error.path) from None
+        raise Mismatch(str(error) if error.has_advice else f"{error}. {advice}", error.path) from None
     except (TypeError, ValueError) as error:
         raise Mismatch(str(error)) from None
 
 
 class _Unsendable(TypeError):
     path = ""
+    has_advice = False
 
 
 def _plain_dump(dump: Callable[..., object], value: object, may_mask: bool = False, **options: Any) -> Any:
@@ -73,14 +75,17 @@ def _plain_dump(dump: Callable[..., object], value: object, may_mask: bool = Fal
             return plain_of_pydantic(overlaid(dumped, run(mode="json"), stays=_can_be_sent))
         unsendable = _Unsendable(error)
         unsendable.path = path_of_unsendable(dumped, plain_of_pydantic)
+        unsendable.has_advice = isinstance(error, Loss)
         raise unsendable from None
 
 
 def _can_be_sent(usual: object, in_json: object) -> bool:
-    with contextlib.suppress(TypeError, ValueError):
+    try:
         plain_of_pydantic(usual)
-        return True
-    return isinstance(usual, datetime.date)  # pandas' NaT is to be refused, and pydantic would make a time of it
+    except (TypeError, ValueError) as error:
+        # These are to be refused. pydantic would drop nanoseconds, and make a time of pandas' NaT.
+        return isinstance(error, Loss) or isinstance(usual, datetime.date)
+    return True
 
 
 def dump_model(model: Any) -> Any:

@@ -28,7 +28,7 @@ from .._shapes._shape import Mismatch, Reading, Role, Shape, Step, Writing, unwr
 from .._shapes._unions import Union, leaves_of_union, narrowed
 from ._attempts import Attempt
 from ._defaults import Origin, are_equal
-from ._fields import reads_whole_input
+from ._instances import reads_whole_input
 from ._model_field import ModelField
 from ._models import Model, Root, Serialized, explained, sees_all_parts
 from ._serializing import DUMPER, serialized

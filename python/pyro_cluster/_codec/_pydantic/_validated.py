@@ -13,7 +13,7 @@ from .._shapes._containers import Entries, Items
 from .._shapes._generics import annotated
 from .._shapes._leaves import Leaf, is_duration
 from .._shapes._plain import FOR_HTTP, SCALARS, in_lists_and_seconds, is_model_class, mark_bytes
-from .._shapes._shape import Fits, Mismatch, Reading, Role, Shape, Wrapper, Writing
+from .._shapes._shape import Fits, Mismatch, Reading, Renamed, Role, Shape, Wrapper, Writing
 from .._shapes._unions import Union
 from ._attempts import CONTROL, CONVERTING, FIRST, LAX, LOADED, WITHOUT_GENERATED, Attempt
 from ._cutting import copied
@@ -22,6 +22,7 @@ from ._masks import has_json_serializer
 from ._model_field import ModelField
 from ._models import Model, details, explained, sees_all_parts
 from ._preparation import Preparation
+from ._renames import check_renames
 from ._serializing import DUMPER, serialize
 from ._unset import NewValues, UnsetFields
 
@@ -167,10 +168,14 @@ class Validated(Wrapper):
         if reading.notes.has_unset_fields:  # Otherwise this attempt is the same as the next.
             try:
                 return run(CONVERTING)
+            except Renamed:
+                raise
             except Exception as error:  # noqa: BLE001
                 has_only_wrong_types = _refuses_only_types(error)
         try:
             value = run(WITHOUT_GENERATED)
+        except Renamed:
+            raise
         except Exception as error:  # noqa: BLE001
             if self._is_too_strict(details(error)):
                 with contextlib.suppress(Exception):
@@ -211,10 +216,13 @@ class Validated(Wrapper):
     ) -> Any:
         unset = UnsetFields(self, reading, attempt, may_recreate, new_values)
         try:
-            given = Preparation(shape, reading, attempt, unset).input_of(data)
-            if self._runs_application_code:
-                given = copied(given)
+            preparation = Preparation(shape, reading, attempt, unset)
+            prepared = preparation.input_of(data)
+            given = copied(prepared) if self._runs_application_code else prepared
             value = validate(given, strict=False) if attempt.is_lax else validate(given)
+            if preparation.suspects and not attempt.is_control:
+                schema = (self.adapter if shape is self.inner else self._list_adapter).core_schema
+                check_renames(preparation.suspects, schema, copied(prepared), value, **self._name_options)
             if not attempt.is_control:
                 unset.restore_unset_fields(shape, value, data, self._runs_application_code)
             return value

@@ -12,7 +12,7 @@ from typing import Annotated, Any, get_origin
 import msgspec
 
 from ._generics import bindings_by_base, substitute
-from ._markers import Constrain, Marked, is_marker
+from ._markers import Constrain, Marked, is_field, is_marker
 from ._record_kinds import ArrayStruct, AttrsClass, Dataclass, Positional, Struct, TypedDict
 from ._records import MISSING, Field, Record
 from ._shape import Shape
@@ -36,16 +36,31 @@ def empty_record(cls: Any) -> Record | None:
 
 
 def of_record(hint: Any, record: Record, resolve: Resolve, constrain: Constrain) -> list[Field]:
-    fields = _declared_fields(hint, record, resolve)
+    hints = _hints_of_fields(hint)
+    fields = _declared_fields(hints, record, resolve)
     for field in fields:
+        field.is_excluded = not isinstance(record, Positional) and _is_excluded(
+            record.cls, field, hints.get(field.name)
+        )
         if is_marker(field.default):
             field.shape = marked = Marked(field.shape, field.default, constrain)
             field.is_required = marked.is_required and field.is_in_init
     return fields
 
 
-def _declared_fields(hint: Any, record: Record, resolve: Resolve) -> list[Field]:
-    cls, hints = record.cls, _hints_of_fields(hint)
+def _is_excluded(cls: Any, field: Field, hint: Any) -> bool:
+    """Report whether a field has ``exclude=True`` in one of the places where pydantic looks for it."""
+    declared = getattr(cls, "__dataclass_fields__", {}).get(field.name)
+    marks = [field.default]
+    while get_origin(hint) is Annotated or (qualifier_of(hint) and typing.get_args(hint)):
+        hint, *more = typing.get_args(hint)
+        marks += more
+    is_in_metadata = declared is not None and declared.metadata.get("exclude") is True
+    return is_in_metadata or any(is_field(mark) and mark.exclude for mark in marks)
+
+
+def _declared_fields(hints: dict[str, Any], record: Record, resolve: Resolve) -> list[Field]:
+    cls = record.cls
 
     def shape(name: str) -> Shape:
         return resolve(hints.get(name, Any))

@@ -20,6 +20,7 @@ from ._shape import Fits, Mismatch, Reading, Role, Shape, Writing, unexpected
 _EXACT, _CONVERTED, _TOLERATED = 3, 2, 1  # how well data fits a leaf
 _REFUSALS = (msgspec.ValidationError, ArithmeticError, TypeError, ValueError)
 _NO_MEMBER = "Invalid enum value"
+_NON_FINITE = frozenset({"NaN", "Infinity", "-Infinity"})
 
 
 class Leaf(Shape):
@@ -53,6 +54,8 @@ class Leaf(Shape):
             data = datetime.timedelta(seconds=data)
         elif self.cls is int and type(data) is float and data.is_integer():
             data = int(data)
+        elif self.cls is float and spells_a_float(data):
+            data = float(data)
         return msgspec.convert(data, self.hint)
 
     def dump(self, value: Any, writing: Writing) -> Any:
@@ -87,6 +90,11 @@ class Leaf(Shape):
         if type(data) is self.cls:
             return _EXACT
         return _CONVERTED if type(data) in self.wire else _TOLERATED
+
+
+def spells_a_float(data: object) -> bool:
+    """Report whether data is the text that stands for a float for which JSON has no number."""
+    return type(data) is str and data in _NON_FINITE
 
 
 def _wire_types(cls: type) -> tuple[type, ...]:

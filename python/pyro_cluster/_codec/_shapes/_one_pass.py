@@ -81,6 +81,14 @@ class OnePass:
         except msgspec.ValidationError:
             return msgspec.NODEFAULT
 
+    def survives(self, packed: Packed) -> bool:
+        """Report whether a packed value is unpacked to one that has the same bytes."""
+        try:
+            again = self.pack(self._decode(packed.data), is_result=False)
+        except Exception:  # noqa: BLE001 - __post_init__ raises all kinds
+            return False
+        return again is not None and again.data == packed.data
+
     def dump(self, value: object, is_result: bool, models: ModelDumper) -> Any:
         """Like pack, for the other encodings. It returns plain data.
 
@@ -126,5 +134,5 @@ def _is_suitable(shape: Any) -> bool:
         are_plain = (is_leaf_of(each, *SCALARS) or (type(each) is Struct and each.tag) for each in shape.alternatives)
         return len(shape.alternatives) == 1 or all(are_plain)
     if kind is Dataclass:
-        return not shape.assigned_names
+        return not shape.assigned_names and not any(field.is_excluded for field in shape.fields)
     return kind is Struct or kind is Choice

@@ -17,6 +17,10 @@ from ._shape import Convert, Fits, Mismatch, Part, Reading, Shape, Step, Writing
 class Dataclass(Record):
     """As with msgspec, ``__init__`` does not run, so a field arrives as it was sent and no converter runs twice."""
 
+    def __init__(self, cls: Any) -> None:
+        super().__init__(cls)
+        self.has_hook = hasattr(cls, self.hook_name)
+
     def make(self, values: dict[str, Any]) -> Any:
         record = self.cls.__new__(self.cls)
         self._begin(record)
@@ -53,13 +57,19 @@ class Dataclass(Record):
 
 class AttrsClass(Dataclass):
     is_unknown_to_pydantic = True
+    hook_name = "__attrs_post_init__"
+
+    def __init__(self, cls: Any) -> None:
+        super().__init__(cls)
+        self._has_validators = any(attribute.validator for attribute in cls.__attrs_attrs__)
+        self.has_hook |= self._has_validators
 
     def _begin(self, record: Any) -> None:
         if hasattr(self.cls, "__attrs_pre_init__"):
             record.__attrs_pre_init__()
 
     def _finish(self, record: Any) -> None:
-        if any(attribute.validator for attribute in self.cls.__attrs_attrs__):
+        if self._has_validators:
             sys.modules["attr"].validate(record)
         if hasattr(self.cls, "__attrs_post_init__"):
             record.__attrs_post_init__()
@@ -84,6 +94,7 @@ class Struct(Record):
 
     def __init__(self, cls: Any) -> None:
         super().__init__(cls)
+        self.has_hook = hasattr(cls, self.hook_name)
         self._config = cls.__struct_config__
         if self._config.tag is not None:
             self.tag = self._config.tag_field, self._config.tag
@@ -115,6 +126,11 @@ class Positional(Record):
     """A record that travels as a sequence: a named tuple, or a Struct with ``array_like``."""
 
     wire = (list,)
+
+    def __init__(self, cls: Any) -> None:
+        super().__init__(cls)
+        if issubclass(cls, tuple):  # Only a subclass of a named tuple can have a __new__ of its own.
+            self.has_hook = any("__new__" in vars(base) and "_fields" not in vars(base) for base in cls.__mro__[:-2])
 
     @property
     def _start(self) -> int:

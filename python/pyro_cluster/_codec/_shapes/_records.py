@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import dataclasses
+import difflib
 import functools
+import itertools
 import logging
 from collections import abc
 from collections.abc import Callable, Collection, Iterator, Sequence
@@ -11,15 +13,31 @@ from typing import Any
 
 import msgspec
 
+from .._annotations import SHOWN_RESULT
 from ._containers import Entries, as_dict, is_sequence
 from ._leaves import Choice, Leaf, is_leaf_of, tag_of
 from ._markers import Marked
 from ._plain import BYTES, SCALARS, TEXTS, is_record_class, is_subclass
-from ._shape import Convert, Fits, Mismatch, ModelDumper, Part, Reading, Shape, Step, Writing, gather, unwrapped
+from ._shape import (
+    Convert,
+    Fits,
+    Mismatch,
+    ModelDumper,
+    Part,
+    Reading,
+    Renamed,
+    Shape,
+    Step,
+    Writing,
+    gather,
+    unwrapped,
+)
 
 log = logging.getLogger("pyro_cluster.typed")
 
 MISSING: Any = msgspec.UNSET
+
+_MAX_COMPARED = 20
 
 _warned: set[tuple[type, str]] = set()
 
@@ -37,6 +55,8 @@ class Field:
     factory: Callable[[], Any] | None = None
     is_in_init: bool = True
     travels: bool = True
+    is_excluded: bool = False
+    """Whether it is a field of a plain record that results leave out."""
     is_always_written: bool = True
     """Whether no application code can leave it out of a dump."""
     reads_input: bool = False
@@ -73,6 +93,7 @@ class Record(Shape):
     is_record = True
     tag: tuple[str, object] | None = None
     """The key and the value that tell it from others in a union."""
+    hook_name = "__post_init__"
     keeps_extra_fields = False
     always_sends_all_fields = True
     is_unknown_to_pydantic = False
@@ -141,9 +162,9 @@ class Record(Shape):
         if writing.is_serialized:  # pydantic has passed over an object that it does not know
             writing = dataclasses.replace(writing, is_serialized=False)
         data: dict[str, Any] = dict([self.tag]) if self.tag else {}
-        dumped, hidden = self._own_dump(value, writing.models)
+        dumped, hidden = self.own_dump(value, writing.models)
         for field in self.fields:
-            if not field.travels:
+            if not field.travels or (field.is_excluded and writing.is_result):
                 continue
             item, how = self.attribute(value, field), writing
             if dumped or hidden:
@@ -163,7 +184,7 @@ class Record(Shape):
             self._check_required(data, type(value))
         return data
 
-    def _own_dump(self, value: object, models: ModelDumper) -> tuple[dict[str, Any], Collection[str]]:
+    def own_dump(self, value: object, models: ModelDumper) -> tuple[dict[str, Any], Collection[str]]:
         """Return the fields that a model of another class dumps itself, perhaps masked, and the names that it hides."""
         if not models.is_pydantic_class(type(value)):
             return {}, ()
@@ -198,6 +219,8 @@ class Record(Shape):
         data = {}
         for key, item in value.items():
             field = self.by_key.get(key)
+            if field is not None and field.is_excluded and writing.is_result:
+                continue
             if field is not None and (field.travels or not writing.drops_unhinted_fields):
                 how = dataclasses.replace(writing, is_serialized=True) if field.is_encoded else writing
                 data[key] = self._dump_field(field, item, how)
@@ -222,7 +245,7 @@ class Record(Shape):
 
     def absent_fields(self, data: dict[Any, Any]) -> list[Field]:
         """Return the fields that should travel, and are not in the data."""
-        expected = [field for field in self.fields if field.travels]
+        expected = [field for field in self.fields if field.travels and not field.is_excluded]
         return [field for field in expected if not any(key in data for key in (field.key, *field.aliases))]
 
     # Reading
@@ -241,7 +264,10 @@ class Record(Shape):
                 elif item is not MISSING:
                     values[field.name] = field.load(item, reading)
                 elif field.is_required:
-                    raise Mismatch(f"Object missing required field `{field.key}`")
+                    advice = (
+                        ": a result leaves an excluded field out, so give it a default" if field.is_excluded else ""
+                    )
+                    raise Mismatch(f"Object missing required field `{field.key}`{advice}")
                 elif isinstance(field.shape, Marked):
                     values[field.name] = field.shape.default()
             except Mismatch as error:
@@ -262,15 +288,43 @@ class Record(Shape):
         return self.cls(**values)
 
     def note_other_version(self, data: dict[Any, Any], reading: Reading) -> None:
-        """Warn once of a field that only one end knows, since a record that is read and written back loses it."""
+        """Refuse a renamed field, and warn of any other that only one end knows."""
+        if rename := self.compare_versions(data, reading):
+            unknown, absent = rename
+            raise self.refusal_of_rename(unknown, absent)
+
+    def compare_versions(self, data: dict[Any, Any], reading: Reading) -> tuple[list[Any], list[Field]] | None:
+        """Return the unknown keys and the absent fields, if there are both, as after a rename.
+
+        Otherwise warn once of a field that only one end knows, since a record that is read and written back loses it.
+        """
         if reading.is_trial:
-            return
-        unknown = [key for key in data.keys() - self.by_key.keys() - self.usual_keys if key != "__class__"]
-        if unknown and not self.keeps_extra_fields:
+            return None
+        unknown = [] if self.keeps_extra_fields else [key for key in data if not self.knows(key)]
+        absent = [field for field in self.absent_fields(data) if self.always_sends_all_fields and not field.is_required]
+        expected = [field for field in absent if field.is_always_written]
+        if unknown and expected and SHOWN_RESULT not in reading.notes.annotations:  # HTTP callers omit what they like.
+            return unknown, expected
+        if unknown:
             self._warn_once("", f"with the field {unknown[0]!r:.80}, which this process does not know and has dropped")
-        for field in self.absent_fields(data) if self.always_sends_all_fields else ():
-            if not field.is_required:
-                self._warn_once(field.name, f"without the field {field.name!r}, which has got its default")
+        for field in absent:
+            self._warn_once(field.name, f"without the field {field.name!r}, which has got its default")
+        return None
+
+    def knows(self, key: object) -> bool:
+        return key in self.by_key or key in self.usual_keys or key == "__class__"
+
+    def refusal_of_rename(self, unknown: Sequence[Any], absent: Sequence[Field]) -> Renamed:
+        """Return the error, whose advice is for the pair of names that are most alike."""
+        pairs = itertools.product([f"{key!s:.80}" for key in unknown[:_MAX_COMPARED]], absent)
+        old, new = max(pairs, key=lambda pair: difflib.SequenceMatcher(None, pair[0], pair[1].key).ratio())
+        return Renamed(
+            f"this {self.cls.__name__} has the unknown field `{old}` and lacks `{new.key}`, as after a rename. "
+            f"To read the old name, {self._advice_for_rename(old, new)}: see docs/typed.md#renaming-a-field"
+        )
+
+    def _advice_for_rename(self, old: str, new: Field) -> str:
+        return f"keep `{old}` as a field with the default None, and move its value to `{new.name}` in {self.hook_name}"
 
     def _is_first_warning(self, subject: str) -> bool:
         is_first = (self.cls, subject) not in _warned

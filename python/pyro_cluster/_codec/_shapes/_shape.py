@@ -48,6 +48,10 @@ class Mismatch(Exception):
         return self
 
 
+class Renamed(Mismatch):
+    """A record has a field that its receiver does not know, and lacks one that it knows."""
+
+
 def gather(first: Mismatch | None, fault: Mismatch) -> Mismatch:
     """Add a fault to those found so far, and raise them once there are enough."""
     if first is None:
@@ -104,12 +108,16 @@ class Writing:
     for_json: bool = False
     drops_unhinted_fields: bool = False
     """Whether a dict or an object of another class is cut down to the fields of the hinted record."""
+    is_result: bool = False
+    """Whether such a value is converted to its hinted model, and the excluded fields of plain records are left out."""
     is_serialized: bool = False
     """Whether pydantic has dumped the value already, so that its serializers must not run again."""
     converts_numbers: bool = False
     """Whether a Decimal becomes the float or the int that its hint names."""
     collected: dict[int, tuple[object, list[Any]]] | None = None
-    """While a union tries its alternatives, each lazy result that one has used up, and its items, by its id()."""
+    """Each lazy result that has been used up, and its items, by its id(). A union or a comparison needs them again."""
+    converted: dict[tuple[int, type], tuple[object, Any]] | None = None
+    """Each result that has been converted, and the model that it has become, by its id() and the model's class."""
 
 
 @dataclass
@@ -145,6 +153,10 @@ class Shape:
     """Whether a pydantic serializer or a custom one chooses its form on the wire."""
     runs_code = False
     """Whether it has a custom serializer or validator."""
+    has_hook = False
+    """Whether it is a class whose own code, such as ``__post_init__``, runs again when a receiver makes an instance."""
+    has_own_dump = False
+    """Whether it is a model that a custom serializer writes as a whole."""
     masks_for_json = False
     """Whether it has a secret, or a custom serializer that is meant for JSON."""
     is_ambiguous = False
@@ -280,6 +292,11 @@ class Shape:
         return any(shape.is_model for shape in self.reachable)
 
     @functools.cached_property
+    def keeps_scalars(self) -> bool:
+        """Whether a scalar is its own plain data, since neither a serializer nor a RootModel gets it."""
+        return not any(shape.is_opaque or shape.is_root for shape in self.reachable)
+
+    @functools.cached_property
     def may_have_unset_fields(self) -> bool:
         models = [shape for shape in self.reachable if shape.is_model]
         return any(not field.is_required for model in models for field in getattr(model, "fields", ()))
@@ -295,6 +312,20 @@ class Shape:
     @functools.cached_property
     def has_code(self) -> bool:
         return any(shape.runs_code for shape in self.reachable)
+
+    @functools.cached_property
+    def has_hooks(self) -> bool:
+        return any(shape.has_hook for shape in self.reachable)
+
+    @functools.cached_property
+    def may_change(self) -> bool:
+        """Whether application code may change a value on its way, so that its sender has to read it back."""
+        return self.has_code or self.has_hooks
+
+    @functools.cached_property
+    def has_custom_dumps(self) -> bool:
+        """Whether application code may write two different values as the same data."""
+        return any(shape.has_own_dump or (shape.is_opaque and shape.has_code) for shape in self.reachable)
 
     @functools.cached_property
     def needs_trial_validation(self) -> bool:

@@ -39,7 +39,7 @@ from typing import Any
 
 from .._notes import NAMELESS, Notes
 from ._containers import Entries, Items, Row, collected, is_sequence
-from ._leaves import Choice, Leaf, is_duration, is_leaf_of, tag_of
+from ._leaves import Choice, Leaf, is_duration, is_leaf_of, spells_a_float, tag_of
 from ._plain import FLAT, FOR_HTTP, SCALARS, is_model_class, is_record_class, record_classes
 from ._records import MISSING, Record, is_dict
 from ._shape import Convert, Fits, Mismatch, Part, Reading, Role, Shape, Wrapper, Writing, unexpected, unwrapped
@@ -166,7 +166,7 @@ class Union(Shape):
         """Return the alternative for plain data, if its type, tags and keys leave only one. It does not recurse."""
         candidates = self._candidates_by_type.get(type(data), ())
         if type(data) is not dict:
-            return candidates[0][0] if len(candidates) == 1 else None
+            return candidates[0][0] if len(candidates) == 1 and not spells_a_float(data) else None
         possible = self.with_tags_of(data) if self._by_tag else self.alternatives
         found = [each for each, keys in candidates if each in possible and keys <= data.keys()]
         return found[0] if len(found) == 1 else None
@@ -221,7 +221,7 @@ class Union(Shape):
         return max(rivals, key=lambda each: sum(_agreement(*pair) for pair in within[each]))
 
     def dump(self, value: Any, writing: Writing) -> Any:
-        if value is None or (type(value) in SCALARS and not self.has_serializers):
+        if value is None or (type(value) in SCALARS and self.keeps_scalars):
             return value
         if alternative := self.alternative_of(value):
             data = alternative.dump(value, writing)
@@ -281,7 +281,7 @@ class Union(Shape):
         for each in possible:
             with contextlib.suppress(Mismatch):
                 data = each.dump(value, writing)
-                dumps.append((each.fit(data) or 0, data))
+                dumps.append((_fit_as_given(each, value, data, writing), data))
         if not dumps:
             raise Mismatch(
                 f"a {type(value).__qualname__} does not have the form of its hint, or lacks a required field"
@@ -342,6 +342,14 @@ def narrowed(shape: Shape, choose: Callable[[Union, Any], Shape | None], value: 
             shape = alternative
         else:
             return shape
+
+
+def _fit_as_given(shape: Shape, value: object, data: Any, writing: Writing) -> int:
+    """Return how well a result fits a shape, without the defaults that its conversion has added to the data."""
+    if writing.is_result and shape.has_models:
+        with contextlib.suppress(Mismatch):  # Only a validator may be able to read it.
+            data = shape.dump(value, dataclasses.replace(writing, is_result=False))
+    return shape.fit(data) or 0
 
 
 def _no_choice(union: Union, value: object) -> None:
