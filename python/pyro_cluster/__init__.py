@@ -8,7 +8,7 @@ clients find the servers by name. Programs import the package as `pc`.
 - **Handle a failure:** `NotExecuted` means that no server ran the call. `OutcomeUnknown` means that it may have run.
   The marks `read_only` and `idempotent` let a proxy repeat such a call by itself.
 - **Serve an object:** `serve` blocks, and `Server` works in the background. `current_call` describes the call that a
-  method serves, and `typed` makes values arrive as their type hints say.
+  method serves, and `typed` makes the checks of type hints strict.
 - **Keep state:** `serve(..., replicated=True)` makes the state survive its servers. Each call is a transaction,
   unless `atomic` says otherwise, and a `Table` holds many records.
 - **Coordinate programs:** `Cluster.lock` and `Cluster.elect` return a `Lock`, and `Cluster.lease` a `Lease`.

@@ -215,7 +215,7 @@ class Cluster:
 
         Args:
             name: The name of the object in the cluster, or a PYRO URI.
-            cls: The class of the object, or a Protocol. If it is `typed`, values arrive as its hints say. By default
+            cls: The class of the object, or a Protocol. Values arrive as its hints say. By default
                 they are plain data.
             timeout: Seconds for each call, retries included. The default is the connection's timeout.
             serializer: The name of a serializer of Pyro5. The default is Pyro5's setting.
@@ -234,8 +234,7 @@ class Cluster:
             The proxy. Type checkers check its calls in the form `await proxy[Class.method](...)`.
 
         Raises:
-            TypeError: `name` is neither a string nor a URI, `cls` is no class, or a typed class has an unsupported
-                hint.
+            TypeError: `name` is neither a string nor a URI, `cls` is no class, or it has an unsupported hint.
             ValueError: A duration or `max_crashes` is not positive, `silence_timeout` is below 0.1 s, `retry_on` has a
                 `CommunicationError` or `InvalidArgument`, the serializer is unknown, or `name` is neither a name in
                 this cluster nor a PYRO URI.
@@ -269,7 +268,7 @@ class Cluster:
 
         Args:
             name: The name of the object in the cluster, or a PYRO URI.
-            cls: A class or a Protocol whose methods are all `async`. If it is `typed`, values arrive as its hints say.
+            cls: A class or a Protocol whose methods are all `async`. Values arrive as its hints say.
             timeout: Seconds for each call, retries included. The default is the connection's timeout.
             serializer: The name of a serializer of Pyro5. The default is Pyro5's setting.
             handshake: A value for the server's handshake validator. By default the proxy sends none of its own.

@@ -13,7 +13,9 @@ from Pyro5.callcontext import current_context
 from .._codec import _annotations
 from .._codec._codes import Code, code_of
 from .._codec._large import Pieces
+from .._codec._packed import Kinds
 from .._codec._received import outgoing
+from .._codec._typing import Typing
 from .._contract import Contract
 from .._errors import NotExecuted, OutcomeUnknown
 from ._attempt import Attempt
@@ -85,8 +87,12 @@ class Call:
 
     needs_plain = False
     """Whether the request must not share a multiplexed connection, because it is large or one-way."""
-    typed = False
-    """Whether the result is wanted as plain data, to be converted by type hints."""
+    has_dumped_arguments = False
+    """Whether type hints have made the arguments plain data, or have packed them."""
+    kinds: Kinds | None = None
+    """The types within the arguments, if hints have found that these can travel as they are."""
+    typed = Typing.OFF
+    """Unless it is OFF, the result is wanted as plain data, to be converted by type hints."""
     may_pack = True
     encoded: tuple[object, str, bytes | Pieces, Mapping[str, bytes]] | None = None
     """The latest request, cached for retries: the kind of codec, the object id, the payload and its annotations."""

@@ -168,8 +168,8 @@ class Cluster:
 
         Args:
             name: The name of the object in the cluster, or a PYRO URI.
-            cls: The class of the object, or a Protocol with its methods. Type checkers then check the calls. If the
-                class is `typed`, values arrive as its hints say. Its `read_only` and `idempotent` marks count only at
+            cls: The class of the object, or a Protocol with its methods. Type checkers then check the calls, and
+                values arrive as its hints say. Its `read_only` and `idempotent` marks count only at
                 stock Pyro5 servers. By default calls are unchecked, and values are plain data.
             timeout: Seconds for each call, retries included. `math.inf` means no limit. The default is the connection's
                 timeout.
@@ -190,8 +190,7 @@ class Cluster:
             A `Proxy`. With `cls`, type checkers see it as an instance of that class.
 
         Raises:
-            TypeError: `name` is neither a string nor a URI, `cls` is no class, or a typed class has an unsupported
-                hint.
+            TypeError: `name` is neither a string nor a URI, `cls` is no class, or it has an unsupported hint.
             ValueError: A duration or `max_crashes` is not positive, `silence_timeout` is below 0.1 s, `retry_on` has a
                 `CommunicationError` or `InvalidArgument`, the serializer is unknown, or `name` is neither a name in
                 this cluster nor a PYRO URI.
@@ -424,7 +423,7 @@ class Cluster:
             key: A text of at most 255 bytes that says what the event is about, such as the number of an order. By
                 default the event has none.
             type: A type hint that `data` must match. The data is then sent as the argument of a `typed` method would
-                be. By default it must be plain data.
+                be. By default it must arrive equal, as plain data does.
             delay: Seconds from the commit until consumer groups get the event. Ordinary subscribers get it at once. By
                 default there is no delay.
 
@@ -435,7 +434,7 @@ class Cluster:
             TypeError: `topic`, `id` or `key` is not a string, `delay` is no number, or `data` does not match `type`.
             ValueError: There is no such durable topic, a name or the data is too long, or `delay` is negative or
                 exceeds the topic's retention.
-            SerializeError: The data cannot be encoded in a form that subscribers can read.
+            SerializeError: The data would not arrive equal, or cannot be encoded in a form that subscribers can read.
             PermissionError: The ACL does not let this client publish to the topic.
             NotExecuted: The event was not published, because the nodes are unreachable, are overloaded, or have no
                 room for it. With full disks or too many waiting jobs, the error is also a `ValueError`.
@@ -459,7 +458,7 @@ class Cluster:
         Args:
             topic: The name of the topic, of 1 to 255 bytes.
             data: The message. Encoded, it may have 128 KiB.
-            type: A type hint that `data` must match, as in `publish`. By default it must be plain data.
+            type: A type hint that `data` must match, as in `publish`. By default it must arrive equal, as plain data does.
 
         Raises:
             TypeError: `topic` is not a string, or `data` does not match `type`.

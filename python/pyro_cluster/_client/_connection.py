@@ -14,6 +14,7 @@ from .. import _contract
 from .._codec import _annotations, _codes, _fast_messages, _remote_exceptions, _values
 from .._codec._encoding import ClientCodec
 from .._codec._large import MessageBuffer, Pieces
+from .._codec._typing import Typing
 from .._codec._values import Serializer
 from .._codec._wire import HEADER_SIZE, MAX_HANDSHAKE_BYTES, Message, encode, encode_annotations, encode_large
 from .._io._runtime import RemoteStopIteration, Stream
@@ -254,7 +255,7 @@ class Connection:
             )
         return reply
 
-    def take_fast_reply(self, received: bytes, now: float, typed: bool) -> list[Any] | None:
+    def take_fast_reply(self, received: bytes, now: float, typed: Typing) -> list[Any] | None:
         """Return a list with the result, if the first bytes after a request are a fast-path reply.
 
         Otherwise keep them, so that receive() goes on with them.
@@ -302,7 +303,7 @@ class Connection:
             self._unread = received[message.size :]
         return message
 
-    def decode(self, reply: Message, typed: bool = False, is_item: bool = False) -> Any:
+    def decode(self, reply: Message, typed: Typing = Typing.OFF, is_item: bool = False) -> Any:
         """Return the value or the exception in a reply."""
         if reply.serializer_id != self._serializer_id:
             raise errors.SerializeError(f"invalid serializer in response: {reply.serializer_id}")

@@ -10,6 +10,7 @@ from Pyro5 import protocol
 from Pyro5.core import DAEMON_NAME
 
 from .._codec._remote_exceptions import with_remote_traceback
+from .._codec._typing import Typing
 from .._codec._wire import Message, encode_annotations
 from .._errors import NotExecuted, OutcomeUnknown
 from .._io._process import notice_fork
@@ -42,6 +43,7 @@ class AsyncRemoteIterator:
         self.timeout = timeout
         """Seconds to wait for each item."""
         self.convert: Callable[[Any], Any] | None = None
+        self.typing = Typing.OFF
         """Gives each item the type that its hint says."""
         self.heeds_outer_deadline = False
         """Whether a served call that fetches an item passes its deadline on, as it does to a nested call."""
@@ -105,7 +107,8 @@ class AsyncRemoteIterator:
         self._member.answered_at = time.monotonic()
         if not reply.flags & protocol.FLAGS_EXCEPTION:
             self._free.append(connection)
-            return self.convert(connection.decode(reply, typed=True)) if self.convert else connection.decode(reply)
+            item = connection.decode(reply, self.typing)
+            return self.convert(item) if self.convert else item
         try:
             self._raise_exception_in(reply)
         except StopAsyncIteration:

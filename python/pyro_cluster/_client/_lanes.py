@@ -16,6 +16,7 @@ from typing import Any
 from Pyro5 import errors, protocol
 
 from .._codec import _annotations
+from .._codec._typing import Typing
 from .._codec._wire import HEADER_SIZE, SERVER_SEQUENCE, Message, encode, encode_annotations, read_frame
 from .._io._asyncio import AsyncioRuntime
 from .._io._process import notice_fork
@@ -273,7 +274,7 @@ class Lane(Connection):
     def next_sequence(self) -> int:
         return self.number
 
-    def decode(self, reply: Message, typed: bool = False, is_item: bool = False) -> Any:
+    def decode(self, reply: Message, typed: Typing = Typing.OFF, is_item: bool = False) -> Any:
         value = super().decode(reply, typed, is_item)
         if _annotations.NOT_EXECUTED not in reply.annotations:
             return value

@@ -16,10 +16,11 @@ from typing import Any, Concatenate, NoReturn, Self, cast, overload
 
 from Pyro5.core import URI
 
+from .._codec._packed import are_scalars
 from .._codec._signature import Signature
 from .._contract import Contract, declared
 from .._io._runtime import run
-from .._server._expose import Interface, is_typed
+from .._server._expose import Interface, signatures_for_callers
 from .._signatures import signature_of
 from ._blocks import Blocks
 from ._by_key import hash_of_key
@@ -36,27 +37,28 @@ from ._options import NO_OPTIONS, Options
 _Starter = Callable[[tuple[Any, ...], dict[str, Any]], Coroutine[Any, Any, Any]]
 
 _declared: Callable[[type], dict[str, Contract]] = functools.lru_cache(maxsize=128)(declared)
-
-
-@functools.lru_cache(maxsize=128)
-def _signatures(cls: type) -> dict[tuple[str, str], Signature]:
-    return Interface.for_callers(cls).signatures if is_typed(cls) else {}
+_signatures = functools.lru_cache(maxsize=128)(signatures_for_callers)
 
 
 async def _call_typed(group: Group, call: Call, signature: Signature) -> Any:
     may_pack = not group.interceptors  # Interceptors must see plain data.
-    call.args, call.kwargs = signature.dump_arguments(
-        call.args, call.kwargs, group.serializer_id, call.annotations, may_pack
-    )
-    call.typed = True
+    if may_pack and (kinds := signature.kinds_if_unchanged(call.args, call.kwargs, group.serializer_id)):
+        call.kinds = kinds
+    else:
+        call.args, call.kwargs = signature.dump_arguments(
+            call.args, call.kwargs, group.serializer_id, call.annotations, may_pack
+        )
+        call.has_dumped_arguments = True
+    call.typed = signature.typing_of_result
     result = await make_call(group, call)
     if isinstance(result, AsyncRemoteIterator):
-        result.convert = signature.load_item
+        result.convert = functools.partial(signature.load_item, serializer_id=group.serializer_id)
+        result.typing = call.typed
         return result
     if result is None and group.metadata and call.method.request in group.metadata.oneway:
         return None
     try:
-        return signature.load_result(result)
+        return signature.load_result(result, group.serializer_id)
     except Exception as error:
         call.has_returned = True
         group.failures.count(call, error)
@@ -81,7 +83,7 @@ class _Base:
     _max_crashes: float
     _options: Options
     _methods: dict[str, Contract]  # the contracts of the class's methods, if the caller gave a class
-    _signatures: dict[tuple[str, str], Signature]  # the signatures of the class, if it is typed
+    _signatures: dict[tuple[str, str], Signature]  # the signatures of the class, unless it has @typed(False)
 
     def __init__(
         self,
@@ -163,12 +165,16 @@ class _Base:
         max_crashes, options, declared = self._max_crashes, self._options, self._methods
         method = Method(name, name, self._methods.get(name, Contract.PLAIN))
         signature = self._signatures.get((name, name))
+        needs_no_hints = signature is not None and signature.leaves_scalar_calls_alone(group.serializer_id)
 
         def begin(args: tuple[Any, ...], kwargs: dict[str, Any]) -> Coroutine[Any, Any, Any]:
             call = Call(method, args, kwargs, timeout, session(), max_crashes, holder)
             if options is not NO_OPTIONS:
                 return _call_with_options(group, call, signature, options, declared)
-            return _call_typed(group, call, signature) if signature else make_call(group, call)
+            values = (*args, *kwargs.values()) if kwargs else args
+            if signature is None or (needs_no_hints and are_scalars(map(type, values))):
+                return make_call(group, call)
+            return _call_typed(group, call, signature)
 
         return begin
 
@@ -200,7 +206,7 @@ class Proxy(_Base):
     - `OutcomeUnknown` if it may have run, and no result came.
     - `NamingError` if the name is unknown, and `AttributeError` if the object has no such method.
     - `PermissionError` if the ACL does not allow it.
-    - `TypeError` if an argument does not match the hints of a `typed` class.
+    - `TypeError` if an argument does not match its type hint, or would not arrive equal.
     - `SerializeError` if a value cannot be encoded or decoded, and `MessageTooLargeError` if a message is too large.
     - `RemoteError` if the method raised an exception whose class this process has not imported.
 
@@ -303,7 +309,7 @@ class AsyncProxy[T = Any](_Base):
     - `OutcomeUnknown` if it may have run, and no result came.
     - `NamingError` if the name is unknown, and `AttributeError` if the object has no such method.
     - `PermissionError` if the ACL does not allow it.
-    - `TypeError` if an argument does not match the hints of a `typed` class.
+    - `TypeError` if an argument does not match its type hint, or would not arrive equal.
     - `SerializeError` if a value cannot be encoded or decoded, and `MessageTooLargeError` if a message is too large.
     - `RemoteError` if the method raised an exception whose class this process has not imported.
 

@@ -93,7 +93,8 @@ class Route:
                 call.args,
                 call.kwargs,
                 call.may_pack and not self.oneway,
-                call.typed,
+                call.has_dumped_arguments,
+                call.kinds,
             )
             call.encoded = codec.kind, self._object_id, payload, added
         else:

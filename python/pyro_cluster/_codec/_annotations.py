@@ -47,9 +47,10 @@ DELTA = "PCTB"  # the leader asks a replica for a delta: its id, and the mark of
 # About the values in a message.
 PACKED = "PCPK"  # in the handshake, this end reads packed messages; in a call through a node, the packed call
 FINGERPRINTS = "PCFP"  # the fingerprints of the fields of typed arguments, or of a typed result
-UTC_OFFSETS = "PCTZ"  # the sender's UTC offset for each naive datetime in msgpack
+UTC_OFFSETS = "PCTZ"  # the sender's UTC offset for each naive datetime in msgpack; empty, it marks this package
 UNSET_FIELDS = "PCUS"  # a typed proxy names the unset fields of the models in the arguments
 TEXT_ARGUMENTS = "PCTX"  # the gateway names the keyword arguments that were parameters of a URL or a form
+EMPTY_ARGUMENTS = "PCEM"  # the gateway names the parameters of a URL or a form that were empty, and are not sent
 DIGITS = "PCDG"  # the command line gives the text of the numbers that it has sent as floats
 SHOWN_RESULT = "PCGW"  # the gateway names the member whose result it shows to an HTTP caller
 

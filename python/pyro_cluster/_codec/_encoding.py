@@ -12,6 +12,7 @@ annotation fails to load the placeholder, before anything has run, and the clien
 from __future__ import annotations
 
 import functools
+import json
 from collections.abc import Mapping
 from typing import Any
 
@@ -20,8 +21,10 @@ from Pyro5 import errors
 from . import _annotations, _msgpack, _packed, _serpent, _values
 from ._large import SPLIT_FROM, Pieces
 from ._notes import Notes, take_annotations
-from ._packed import Packed
+from ._packed import Kinds, Packed
+from ._pyro_classes import with_data_classes
 from ._subclasses import writer_for
+from ._typing import Typing
 from ._values import JSON, MARSHAL, MSGPACK, SERPENT, UNREADABLE_RESULT, Serializer
 
 _CALL, _RESULT = b"\x94", b"\x91"  # msgpack's arrays of four and of one
@@ -62,10 +65,15 @@ class ClientCodec:
         kwargs: Mapping[str, Any],
         may_repeat: bool = False,
         typed: bool = False,
+        kinds: Kinds | None = None,
     ) -> tuple[bytes | Pieces, Mapping[str, bytes]]:
-        """Return the payload and its annotations. ``may_repeat`` says that the caller handles NotUnpacked."""
+        """Return the payload and its annotations.
+
+        ``may_repeat`` says that the caller handles NotUnpacked, and ``typed`` that hints have dumped the arguments.
+        ``kinds`` are the types within the arguments, if they are known.
+        """
         try:
-            return self._dump_call(target, method, args, kwargs, may_repeat, typed)
+            return self._dump_call(target, method, args, kwargs, may_repeat, typed, kinds)
         except (TypeError, ValueError, errors.SerializeError) as error:
             if len(error.args) == 1 and (name := self._unsendable_argument(args, kwargs)):
                 error.args = (f"{method}() argument {name} cannot be sent: {error}",)
@@ -81,11 +89,18 @@ class ClientCodec:
         return ""
 
     def _dump_call(
-        self, target: str, method: str, args: tuple[Any, ...], kwargs: Mapping[str, Any], may_repeat: bool, typed: bool
+        self,
+        target: str,
+        method: str,
+        args: tuple[Any, ...],
+        kwargs: Mapping[str, Any],
+        may_repeat: bool,
+        typed: bool,
+        kinds: Kinds | None,
     ) -> tuple[bytes | Pieces, Mapping[str, bytes]]:
         if self._id == SERPENT:
             if self._direct or (self.member_packs and may_repeat):
-                packed, added = _pack_call(target, method, args, kwargs, typed)
+                packed, added = _pack_call(target, method, args, kwargs, typed, kinds)
                 if packed and self._direct:
                     return packed, added
                 if packed and len(packed) <= _MAX_RELAYED:
@@ -94,12 +109,12 @@ class ClientCodec:
                 args, kwargs = _packed.expand_arguments(args, kwargs)
             payload = _serpent.dump((target, method, args, kwargs), bytes_repr=True)
             return payload + _WANTS_PACKED if self._direct or self._relayed else payload, _NONE
-        if self._id == MSGPACK and (self._direct or self._relayed):
-            annotations = {_annotations.UTC_OFFSETS: b""}
+        annotations = {_annotations.UTC_OFFSETS: b""} if self._direct or self._relayed else {}
+        if self._id == MSGPACK and annotations:
             return _msgpack.dump((target, method, args, kwargs), annotations), annotations
-        return bytes(writer_for(self._serializer).dumpsCall(target, method, args, kwargs)), _NONE
+        return bytes(writer_for(self._serializer).dumpsCall(target, method, args, kwargs)), annotations
 
-    def load_result(self, reply: Any, typed: bool) -> Any:
+    def load_result(self, reply: Any, typed: Typing) -> Any:
         if self._id != SERPENT or reply.data[:1] != _RESULT:
             offsets = reply.annotations.get(_annotations.UTC_OFFSETS, b"")
             return _values.load(self._serializer, bytes(reply.data), UNREADABLE_RESULT, typed, offsets)
@@ -122,13 +137,13 @@ class ClientCodec:
 
 
 def _pack_call(
-    target: str, method: str, args: tuple[Any, ...], kwargs: Mapping[str, Any], typed: bool
+    target: str, method: str, args: tuple[Any, ...], kwargs: Mapping[str, Any], typed: bool, kinds: Kinds | None
 ) -> tuple[bytes | Pieces | None, Mapping[str, bytes]]:
     if typed and (Packed in map(type, args) or Packed in map(type, kwargs.values())):
         packed, fingerprints = _packed.pack_typed_call(target, method, args, kwargs)
-        return packed, {_annotations.FINGERPRINTS: fingerprints}
+        return packed, {_annotations.FINGERPRINTS: fingerprints} if any(fingerprints) else _NONE
     values = (*args, kwargs) if kwargs else args
-    return _packed.pack([target, method, list(args), kwargs], values, typed), _NONE
+    return _packed.pack([target, method, list(args), kwargs], values, typed, kinds), _NONE
 
 
 @functools.lru_cache(maxsize=1024)
@@ -166,14 +181,14 @@ class ServerCodec:
         "_offsets",
         "_packs",
         "_reply_packed",
-        "is_typed",
         "notes",
         "proxy_refusal",
         "serializer",
+        "typing",
     )
 
-    def __init__(self, serializer: Serializer, annotations: dict[str, bytes], packs: bool, typed: bool) -> None:
-        self.serializer, self.is_typed = serializer, typed
+    def __init__(self, serializer: Serializer, annotations: dict[str, bytes], packs: bool, typed: Typing) -> None:
+        self.serializer, self.typing = serializer, typed
         self._packs = packs and serializer.serializer_id == SERPENT
         self._reply_packed = False
         self._arguments = annotations.pop(_annotations.PACKED, None)
@@ -185,7 +200,7 @@ class ServerCodec:
         """If set, this is raised for a request that contains a stock proxy."""
 
     @classmethod
-    def for_packed_call(cls, serializer: Serializer, typed: bool) -> ServerCodec:
+    def for_packed_call(cls, serializer: Serializer, typed: Typing) -> ServerCodec:
         """Return the codec for the result of a packed call without annotations, which the fast path has read."""
         codec = cls(serializer, {}, packs=True, typed=typed)
         codec._reply_packed = True
@@ -204,7 +219,9 @@ class ServerCodec:
         serializer, kind = self.serializer, self.serializer.serializer_id
         if self.proxy_refusal and _values.has_stock_proxy(serializer, payload):
             raise self.proxy_refusal
-        if self.is_typed:
+        if self.typing is Typing.IMPLICIT:
+            return self._parse_for_hints(bytes(payload))
+        if self.typing:
             self.notes = self.notes or Notes()
             if kind == SERPENT:
                 return _serpent.without_classes(_serpent.parse_request(payload), self.notes)
@@ -218,8 +235,28 @@ class ServerCodec:
             return target, method, serializer.recreate_classes(args), serializer.recreate_classes(kwargs)
         return serializer.loadsCall(payload)
 
+    def _parse_for_hints(self, payload: bytes) -> Any:
+        """Read a call of a class without a decorator as Pyro would, but leave its instances to the hints."""
+        kind = self.serializer.serializer_id
+        notes = self.notes = self.notes or Notes()
+        notes.is_from_package = self._reply_packed or self._offsets is not None
+        if kind not in _values.PYROS_OWN:
+            return self.serializer.loadsCall(payload)
+        notes.is_as_parsed, notes.has_texts = True, kind == JSON or not notes.is_from_package
+        notes.may_have_instances = b"__class__" in payload
+
+        if kind == JSON:
+            fields = json.loads(payload, parse_float=notes.parse_float)
+            call = fields["object"], fields["method"], fields["params"], fields["kwargs"]
+        elif kind == SERPENT:
+            call = _serpent.parse_request(payload)
+        else:
+            call = _values.parse(kind, payload, self._offsets or b"")
+        return with_data_classes(call, kind == SERPENT) if notes.may_have_instances else call
+
     def _unpack(self, message: bytes) -> Any:
-        if self.is_typed and self._fingerprints:
+        if self.typing and self._fingerprints:
+            self.notes = self.notes or Notes()
             return _packed.unpack_typed_call(message, bytes(self._fingerprints))
         return _packed.unpack(message)
 
@@ -227,13 +264,14 @@ class ServerCodec:
         """Return the payload of a result, and add the annotations that its reader needs."""
         if type(result) is Packed:
             if self._reply_packed:
-                annotations[_annotations.FINGERPRINTS] = result.fingerprint
+                if result.fingerprint != _packed.NO_FINGERPRINT:
+                    annotations[_annotations.FINGERPRINTS] = result.fingerprint
                 is_large = len(result.data) >= SPLIT_FROM
                 return Pieces([_RESULT, result.data]) if is_large else _RESULT + result.data
             result = _packed.expand(result)
         if self._reply_packed:
             message = [result]
-            if packed := _packed.pack(message, message, self.is_typed):
+            if packed := _packed.pack(message, message, self.typing is Typing.STRICT):
                 return packed
         return self.dump_unpacked(result, annotations)
 

@@ -63,12 +63,17 @@ _SIZES = struct.Struct("!12sII")  # the start of a header, and the sizes of the 
 _IS_LEADER = _ANNOTATION.pack(_annotations.IS_LEADER.encode(), 0)
 
 _PACKED_RESULT = 0x91  # msgpack's array of one
+_RESULT_START = bytes([_PACKED_RESULT])
 
 _are_scalars_but_not_bytes = (_packed.SCALARS_AND_BYTES - {bytes}).issuperset
 
 _FINGERPRINT = _ANNOTATION.pack(_annotations.FINGERPRINTS.encode(), 4)
 _FINGERPRINT_SIZE = len(_FINGERPRINT) + 4
 _AFTER_TYPED_HEADER = struct.Struct("!8s4sB")  # _FINGERPRINT, its value, and the first byte of the payload
+
+
+class WithPacked(tuple[Any, ...]):
+    """The positional arguments of a call of which some arguments are still Packed."""
 
 
 def write_request(
@@ -136,7 +141,7 @@ def read_request(received: bytes, typed: bool = False) -> Request | None:
 
 def _unpack_typed(packed: bytes, fingerprints: bytes | memoryview) -> _Call:
     target, method, args, kwargs = _packed.unpack_typed_call(packed, bytes(fingerprints))
-    return target, method, tuple(args), kwargs
+    return target, method, WithPacked(args), kwargs
 
 
 def split_first(received: bytes) -> tuple[bytes, bytes]:
@@ -222,6 +227,8 @@ def _write_typed_reply(sequence: int, correlation: bytes, result: _packed.Packed
     size = 1 + len(result.data)
     if _needs_more(size):
         return None
+    if result.fingerprint == _packed.NO_FINGERPRINT:
+        return _REPLY.pack(_REPLY_START, sequence, size, 0, correlation, MAGIC) + _RESULT_START + result.data
     head = _REPLY.pack(_REPLY_START, sequence, size, _FINGERPRINT_SIZE, correlation, MAGIC)
     return head + _AFTER_TYPED_HEADER.pack(_FINGERPRINT, result.fingerprint, _PACKED_RESULT) + result.data
 

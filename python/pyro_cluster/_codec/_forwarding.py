@@ -1,24 +1,31 @@
-"""Applies the hints of a method to an override that takes ``*args`` and ``**kwargs`` in place of its parameters."""
+"""Applies the hints of a method to an override that takes ``*args`` or ``**kwargs`` in place of its parameters.
+
+Nobody can see what the override passes on. So keywords get the hints of the base's parameters of the same names, and
+positional arguments those of the base's parameters from left to right.
+"""
 
 from __future__ import annotations
 
-import contextlib
 import dataclasses
-import itertools
 from collections.abc import Mapping, Sequence
-from collections.abc import Set as AbstractSet
 from inspect import Parameter
 from typing import Any
 
-from .._errors import InvalidArgument
+from .._errors import InvalidArgument, refusal_of_arguments
 from ._arguments import Arguments
-from ._hints import Hint
 from ._notes import Notes
-from ._parameters import ANY
+from ._parameters import Method
 from ._shapes._records import log
 from ._signature import Signature
+from ._typing import Typing
 
-_PASS_BY_KEYWORD = " (if the override supplies or removes an argument, pass the arguments by keyword)"
+_NAME_THEM = " (if the override supplies or removes an argument, name its parameters in place of *args)"
+_POSITIONAL = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
+VARIABLE = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
+_GETS_HINTS = (
+    "%s takes *args, so the hints of the method that it overrides apply from left to right. It gets converted values, "
+    "not plain data. Name its parameters to silence this"
+)
 
 _warned: set[tuple[str, str, str]] = set()
 
@@ -32,130 +39,72 @@ def warn_once(cls: type, name: str, message: str) -> None:
         log.warning(message, f"{cls.__qualname__}.{name}")
 
 
-@dataclasses.dataclass
-class Method:
-    """The parameters of a method. For an override, they include those that its ``*args`` and ``**kwargs`` stand for."""
+def takes_args(parameters: Sequence[Parameter]) -> bool:
+    return any(each.kind is Parameter.VAR_POSITIONAL for each in parameters)
 
-    parameters: list[Parameter]
-    hints: dict[str, Any]
-    markers: dict[str, object]
-    is_generator: bool
-    has_decorated_base: bool
-    """Whether a method that gets the forwarded arguments has a decorator."""
-    named_count: int = 0
-    """The number of leading parameters whose positions are certain, since an override names them."""
-    unsendable: AbstractSet[str] = frozenset()
-    """The parameters whose hints were dropped, since no caller can send such a value."""
-    inherited: AbstractSet[str] = frozenset()
-    """The parameters that the override does not name."""
-    distant: AbstractSet[str] = frozenset()
-    """The inherited parameters that the overridden method does not name either, since it is such an override too."""
+
+def expanded(override: Method, base: Method) -> Method:
+    """Replace the ``*args`` and ``**kwargs`` of an override by the parameters of its base that they stand for."""
+    named = {each.name: each for each in override.parameters if each.kind not in VARIABLE}
+    leading = [each for each in named.values() if each.kind in _POSITIONAL]
+    by_position = [each for each in base.parameters if each.kind in _POSITIONAL][len(leading) :]
+    has_args = takes_args(override.parameters)
+
+    inherited = []
+    for each in base.parameters:
+        if each.name in named or (each.kind is Parameter.VAR_POSITIONAL and not has_args):
+            continue
+        keeps_kind = each.kind in VARIABLE or (has_args and each in by_position)
+        inherited.append(each if keeps_kind else each.replace(kind=Parameter.KEYWORD_ONLY, default=None))
+
+    names = {each.name for each in inherited}
+    own_hints = {key: hint for key, hint in override.hints.items() if key == "return" or key in named}
+    return dataclasses.replace(
+        override,
+        parameters=[*named.values(), *inherited],
+        hints=own_hints | {key: hint for key, hint in base.hints.items() if key in names},
+        markers={key: marker for key, marker in base.markers.items() if key in names} | {**override.markers},
+        is_generator=override.is_generator or base.is_generator,
+        inherited=names,
+    )
 
 
 class ForwardingSignature(Signature):
-    """Like a decorator, the override may take further arguments and supply missing ones. So no default is filled in."""
+    """The signature of an override with ``*args``. It may take further arguments, and supply the last ones."""
 
-    def __init__(self, name: str, method: Method) -> None:
-        parameters = method.parameters
-        super().__init__(
-            name, parameters, method.hints, is_decorated=True, markers=method.markers, is_generator=method.is_generator
-        )
-        self._has_decorated_base = method.has_decorated_base
-        self._named_count = method.named_count
-        positional = [each.name for each in parameters if each.kind is not Parameter.KEYWORD_ONLY]
-        leading_unsendable = itertools.takewhile(method.unsendable.__contains__, positional[method.named_count :])
-        self._unsendable_count = len(list(leading_unsendable))
-        self._distant_hints = [self._parameters.by_name[each] for each in method.distant]
-        self._required_hints = [
-            self._parameters.by_name[each.name]
-            for each in parameters
-            if each.default is Parameter.empty and each.kind <= Parameter.POSITIONAL_OR_KEYWORD
-        ]
-        self._needs_first_argument = parameters[0].default is Parameter.empty
-        self._has_warned = False
+    _has_warned = False
 
-    def serve(self, obj: object, args: Sequence[Any], kwargs: Mapping[str, Any], notes: Notes | None) -> Any:
-        if not self._has_warned:
+    def serve(
+        self, args: Sequence[Any], kwargs: Mapping[str, Any], notes: Notes | None, is_intercepted: bool, obj: object
+    ) -> Any:
+        if not self._has_warned and self._typing is Typing.STRICT:
             self._has_warned = True
-            warn_once(
-                type(obj),
-                self._name,
-                "%s takes *args or **kwargs, so the hints of the method that it overrides apply. It gets "
-                "converted values, not plain data. Name its parameters to silence this",
-            )
-        return super().serve(obj, args, kwargs, notes)
+            warn_once(type(obj), self._name, _GETS_HINTS)
+        self._check_nothing_is_shifted(len(args), kwargs)
+        return super().serve(args, kwargs, notes, is_intercepted, obj)
 
     def _call(self, member: Any, args: Sequence[Any], kwargs: Mapping[str, Any], notes: Notes) -> Any:
         arguments = Arguments(self._name, args, kwargs, notes)
-        named = self._parameters.hints(min(len(args), self._named_count), ())
-        loaded, errors = [], []
-        for forwarded in self._pairings(args, kwargs, len(named)):
-            try:
-                loaded.append(arguments.load(named + forwarded))
-            except InvalidArgument as error:
-                errors.append(error)
-            if loaded and not self._has_decorated_base:
-                break
-        if not loaded and self._distant_hints:
-            with contextlib.suppress(InvalidArgument):
-                loaded.append(arguments.load(self._lenient_hints(args, kwargs)))
-        if not loaded:
-            raise arguments.refusal(errors[0], _PASS_BY_KEYWORD if args else "")
-
-        # Nobody can see what the base's decorator supplies. A wrong guess would change an argument that was right.
-        if len(loaded) > 1:
-            plain = [ANY] * (len(args) - len(named))
-            args, kwargs = arguments.load(named + plain + self._parameters.hints(0, kwargs))
-        else:
-            args, kwargs = loaded[0]
-        return member(*args, **kwargs)
-
-    def _pairings(self, args: Sequence[Any], kwargs: Mapping[str, Any], start: int) -> list[list[Hint]]:
-        """Return the hints of the arguments from ``start`` on, for each way to the base, the likeliest first."""
-        pairings = self._parameters.pairings(len(args), kwargs)
-        first = pairings[0]
-        surplus = first.hints[: len(args)].count(ANY)
-        if surplus:  # Arguments that the base does not take may also stand in front, as a token does.
-            of_base = self._parameters.hints(len(args) - surplus, kwargs)
-            return [first.hints[start:], [ANY] * surplus + of_base[start:]]
-
-        # If nothing can have been supplied, another pairing would only let a wrong argument pass.
-        may_be_supplied = bool(first.mismatches) or (self._has_decorated_base and self._needs_first_argument)
-        likely = self._parameters.likely(pairings, args) if may_be_supplied else [first]
-        may_move_only_distant = not self._unsendable_count and self._lacks_only_distant(first.hints)
-        if self._distant_hints and may_move_only_distant:
-            return [self._with_distant_from(each.hints, first.hints)[start:] for each in likely]
-
-        # The override may also make its unsendable arguments from the caller's. So only a wrong type, and no broken
-        # constraint, shows that it supplies them.
-        if self._unsendable_count and not _have_hinted_types(args, first.hints):
-            shifted = self._parameters.hints(len(args), kwargs, supplied=self._unsendable_count)
-            likely += [each for each in pairings if each.hints == shifted and each not in likely]
-        return [each.hints[start:] for each in likely]
-
-    def _lacks_only_distant(self, given: list[Hint]) -> bool:
-        """Report whether a lower override gets all that it requires, so that only what it passes on can move."""
-        return all(hint in given or hint in self._distant_hints for hint in self._required_hints)
-
-    def _with_distant_from(self, shifted: list[Hint], hints: list[Hint]) -> list[Hint]:
-        return [other if hint in self._distant_hints else hint for hint, other in zip(hints, shifted, strict=True)]
-
-    def _lenient_hints(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> list[Hint]:
-        """Return the hints for stacked overrides that may supply or remove an argument, or drop a None.
-
-        Such calls work on plain data. Release 0.10 serves them, so they must not be refused.
-        """
         hints = self._parameters.hints(len(args), kwargs)
-        if not self._lacks_only_distant(hints):  # The upper override supplies an argument.
-            named = min(len(args), self._named_count)
-            hints[named:] = self._pairings(args, kwargs, named)[0]
-        may_be_shifted = not _have_hinted_types(args, hints)
-        stays_plain = [may_be_shifted] * len(args) + [data is None for data in kwargs.values()]
-        return [
-            ANY if is_plain and hint in self._distant_hints else hint
-            for hint, is_plain in zip(hints, stays_plain, strict=True)
-        ]
+        try:
+            args, kwargs = arguments.load(hints)
+        except InvalidArgument as error:
+            raise arguments.refusal(error, _NAME_THEM if args else "") from None
+        omitted = [name for name, hint in self._parameters.marked.items() if hint not in hints]
+        return member(*args, **kwargs, **{name: arguments.default(self._parameters.marked[name]) for name in omitted})
 
+    def _check_nothing_is_shifted(self, count: int, names: Mapping[str, Any]) -> None:
+        """Refuse a call that leaves out a value which needs converting, since one of its ``*args`` may be that value.
 
-def _have_hinted_types(args: Sequence[Any], hints: Sequence[Hint]) -> bool:
-    return all(hint.fits(data) for hint, data in zip(hints, args, strict=False))
+        With ``super().pay("acme", *args)`` for ``pay(tenant: str, amount: Decimal)``, the amount would stay a text.
+        """
+        method = self._method
+        positional = [each for each in method.parameters if each.kind in _POSITIONAL]
+        if not any(each.name in method.inherited for each in positional[:count]):
+            return
+        for each in positional[count:]:
+            hint = self._parameters.by_name[each.name]
+            is_missing = each.default is Parameter.empty and each.name not in names
+            if is_missing and hint.makes_classes and not hint.travels_by_pyros_rules:
+                fault = {"path": each.name, "reason": "a value is required"}
+                raise refusal_of_arguments(self._name, f"{each.name}: {fault['reason']}{_NAME_THEM}", [fault])

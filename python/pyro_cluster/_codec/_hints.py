@@ -16,7 +16,7 @@ from ._packed import Packed, expand
 from ._shapes import _http, _plain
 from ._shapes._containers import Row
 from ._shapes._large_arrays import pack_array, unpack_array
-from ._shapes._leaves import Array, Leaf, is_duration
+from ._shapes._leaves import Array, Leaf, is_duration, is_leaf_of
 from ._shapes._markers import Marked
 from ._shapes._one_pass import OnePass
 from ._shapes._paths import WindowsPaths
@@ -38,10 +38,18 @@ class Hint:
     """A supported type hint. ``name`` begins the path in its errors, all of which are InvalidArguments.
 
     ``default`` is the parameter's marker, if any. A hint ``for_http`` writes the results that the gateway shows.
+    One that ``is_lenient`` takes None, a number or a bool for any built-in scalar.
     """
 
-    def __init__(self, hint: Any, name: str, default: object = None, for_http: bool = False) -> None:
-        self._name, self._for_http = name, for_http
+    travels_by_pyros_rules = False
+    """Whether a result is to be decoded as if there were no hint, before read() gets it."""
+    reads_all_as_it_is = False
+    """Whether read() changes no result, unless that came in JSON."""
+
+    def __init__(
+        self, hint: Any, name: str, default: object = None, for_http: bool = False, is_lenient: bool = False
+    ) -> None:
+        self._name, self._for_http, self._is_lenient = name, for_http, is_lenient
         try:
             shape, self.is_left_to_pydantic = shape_of(hint, _pydantic, for_http)
         except TypeError as error:
@@ -50,6 +58,8 @@ class Hint:
         self._shape = shape = self.marked.inner if self.marked else shape
         self.scalar = shape.scalar if isinstance(shape, Leaf) else None
         """The type of the values that need no conversion, if there is one."""
+        self.passing = frozenset[type]([self.scalar] if self.scalar else [])
+        """The types of the received data that load() returns as it is."""
         self.sends_scalars_as_they_are = shape.keeps_scalars and not shape.needs_trial_validation
         self._has_durations = any(map(is_duration, shape.reachable))
         self._one_pass = OnePass.of(hint, shape)
@@ -83,7 +93,7 @@ class Hint:
         try:
             data = self._dump(value, serializer_id, writing, paths)
             if self._reads_back or self._may_arrive_as_another_class(data, serializer_id):
-                reading = Reading(role=role, coerce=_pydantic.converted, is_trial=True)
+                reading = Reading(role=role, coerce=_pydantic.converted, is_trial=True, is_lenient=self._is_lenient)
                 if changed := self._read_back(value, data, serializer_id, writing, reading):
                     faults = [{"path": self._name + path, "reason": _CHANGED} for path in changed[:MAX_FAULTS]]
                     raise InvalidArgument(f"{subject}{faults[0]['path']}: {_CHANGED}", faults)
@@ -165,7 +175,7 @@ class Hint:
             if value is not msgspec.NODEFAULT:
                 return value
             data = unpack_array(data) if self._is_array else expand(data)
-        reading = Reading(notes or Notes(), role, _pydantic.converted)
+        reading = Reading(notes or Notes(), role, _pydantic.converted, is_lenient=self._is_lenient)
         try:
             if reading.notes.has_digits:
                 data = _http.with_digits(self._shape, data, reading.notes)
@@ -212,6 +222,15 @@ class Hint:
     def fits(self, data: object) -> bool:
         """Report whether received data has the hint's type, whatever its constraints and validators would say."""
         return self._shape.fit(expand(data) if type(data) is Packed else data) is not None
+
+    @property
+    def makes_classes(self) -> bool:
+        """Whether some value arrives as another class than its data has, as a Decimal does."""
+        leaves = [each for each in self._shape.reachable if isinstance(each, Leaf)]
+        return self._shape.has_records or any(each.cls not in (*each.wire, object) for each in leaves)
+
+    def takes_text(self) -> bool:
+        return any(is_leaf_of(each, str) for each in leaves_of_union(self._shape))
 
     def wants_a_record(self) -> bool:
         return unwrapped(self._shape).is_record

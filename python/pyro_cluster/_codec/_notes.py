@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterable
 from typing import Any, NamedTuple
 
@@ -10,7 +11,13 @@ from . import _annotations
 NAMELESS = "?"
 """The class name of a model whose serializer has written its state without that name."""
 
-_ABOUT_VALUES = (_annotations.UNSET_FIELDS, _annotations.TEXT_ARGUMENTS, _annotations.DIGITS, _annotations.SHOWN_RESULT)
+_ABOUT_VALUES = (
+    _annotations.UNSET_FIELDS,
+    _annotations.TEXT_ARGUMENTS,
+    _annotations.EMPTY_ARGUMENTS,
+    _annotations.DIGITS,
+    _annotations.SHOWN_RESULT,
+)
 
 
 def take_annotations(annotations: dict[str, bytes]) -> dict[str, bytes]:
@@ -27,13 +34,32 @@ class Notes:
     Each fact is keyed by the id() of its object, and keeps the object alive so that the id is not reused.
     """
 
-    __slots__ = ("_class_names", "_digits", "_unset", "annotations")
+    __slots__ = (
+        "_class_names",
+        "_digits",
+        "_unset",
+        "annotations",
+        "has_texts",
+        "is_as_parsed",
+        "is_from_package",
+        "may_have_instances",
+    )
 
     def __init__(self, annotations: dict[str, bytes] | None = None) -> None:
         self.annotations = annotations or {}
         self._class_names: dict[int, tuple[object, str]] = {}
         self._unset: dict[int, tuple[object, frozenset[str]]] = {}
         self._digits: dict[int, tuple[object, str]] = {}
+
+        # Only a class without a decorator needs the rest.
+        self.is_from_package = True
+        """Whether the sender is a client of this package, which also reads the result."""
+        self.has_texts = False
+        """Whether the sender may have written bytes, keys or floats as text."""
+        self.is_as_parsed = False
+        """Whether the data still has the serializer's own forms, such as a dict for bytes."""
+        self.may_have_instances = False
+        """Whether some dict may have the key ``__class__``."""
 
     @property
     def has_records(self) -> bool:
@@ -50,6 +76,14 @@ class Notes:
     @property
     def has_digits(self) -> bool:
         return bool(self._digits)
+
+    def is_from_gateway_for(self, member: str) -> bool:
+        """The name counts, since a stock server copies the gateway's annotations to the calls that it makes."""
+        return self.annotations.get(_annotations.SHOWN_RESULT) == member.encode()
+
+    def empty_arguments(self, member: str) -> list[str]:
+        names = self.annotations.get(_annotations.EMPTY_ARGUMENTS)
+        return json.loads(names) if names and self.is_from_gateway_for(member) else []
 
     def add_class_name(self, data: object, name: str) -> None:
         self._class_names[id(data)] = data, name

@@ -22,9 +22,16 @@ from ._large import SPLIT_FROM, Pieces
 _TUPLE, _SET = 1, 2  # extension types, whose data is an array
 _MAX_DEPTH = 32  # Deeper data is left to serpent, which decides whether it is too deep or circular.
 _MANY = 256
-_NO_FINGERPRINT = bytes(4)
+NO_FINGERPRINT = bytes(4)
 # The errors for values that msgpack cannot carry, such as an integer above 64 bits or a lone surrogate.
 TOO_MUCH = (KeyError, ValueError, OverflowError)
+
+type Kinds = set[type]
+
+
+class EmptySet(set[Any]):
+    """An empty set that is to arrive as one. Serpent writes any other as an empty tuple."""
+
 
 _CONVERSIONS: dict[type, Callable[[Any], object]] = {
     decimal.Decimal: str,
@@ -33,12 +40,14 @@ _CONVERSIONS: dict[type, Callable[[Any], object]] = {
     datetime.date: datetime.date.isoformat,
     datetime.time: str,
     datetime.timedelta: datetime.timedelta.total_seconds,
+    EmptySet: lambda _: msgpack.ExtType(_SET, msgpack.packb([])),
 }
-_KEYS = frozenset({str, int, bool})
-SCALARS_AND_BYTES = _KEYS | {float, bytes, bytearray, type(None)}
+_TEXT = frozenset[type]({str})
+_KEYS = _TEXT | {int, bool}
+SCALARS_AND_BYTES: frozenset[type] = _KEYS | {float, bytes, bytearray, type(None)}
 _CONTAINERS = frozenset({dict, list, tuple, set, frozenset})
-_BUILTIN = SCALARS_AND_BYTES | _CONTAINERS
-_SIMPLE = SCALARS_AND_BYTES | {dict, list}
+BUILTIN = SCALARS_AND_BYTES | _CONTAINERS
+SIMPLE = SCALARS_AND_BYTES | {dict, list}
 
 are_scalars = SCALARS_AND_BYTES.issuperset
 pack_simple: Callable[[object], bytes] = msgspec.msgpack.Encoder().encode
@@ -53,7 +62,7 @@ class Packed:
     def __init__(self, data: bytes | memoryview | msgspec.Raw, fingerprint: bytes) -> None:
         self.data = data
         self.fingerprint = fingerprint
-        """Four bytes that stand for the fields of the sender's records."""
+        """Four bytes that stand for the fields of the sender's records, or NO_FINGERPRINT."""
 
 
 def expand(value: Any) -> Any:
@@ -79,7 +88,7 @@ def pack_typed_call(
         message = _in_pieces(*call) if largest >= SPLIT_FROM else pack_simple(call)
     except TOO_MUCH:
         return b"", b""
-    return message, b"".join([getattr(value, "fingerprint", _NO_FINGERPRINT) for value in (*args, *kwargs.values())])
+    return message, b"".join([getattr(value, "fingerprint", NO_FINGERPRINT) for value in (*args, *kwargs.values())])
 
 
 def _in_pieces(target: str, method: str, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Pieces:
@@ -103,24 +112,33 @@ def unpack_typed_call(message: bytes, fingerprints: bytes) -> tuple[str, str, li
     values = []
     for index, part in enumerate((*args, *kwargs.values())):
         fingerprint = fingerprints[4 * index : 4 * index + 4]
-        values.append(unpack(part) if fingerprint == _NO_FINGERPRINT else Packed(part, fingerprint))
+        values.append(unpack(part) if fingerprint == NO_FINGERPRINT else Packed(part, fingerprint))
     return target, method, values[: len(args)], kwargs and dict(zip(kwargs, values[len(args) :], strict=True))
 
 
-def pack(message: list[Any], values: Collection[Any], typed: bool = False) -> bytes | None:
+def pack(message: list[Any], values: Collection[Any], typed: bool = False, kinds: Kinds | None = None) -> bytes | None:
     """Return the message, or None if only serpent can carry it.
 
     ``values`` are the application's parts of the message. If ``typed``, they are known to be plain data.
+    ``kinds`` are the types within them, if the caller has looked already.
     """
     try:
         if are_scalars(map(type, values)):
             return pack_simple(message)
         if typed:
             return _pack(message)
-        kinds = _kinds_in(values)
+        kinds = kinds or kinds_in(values)
         if kinds is None:
             return None
-        return pack_simple(message) if kinds <= _SIMPLE else _pack(message)
+        return pack_simple(message) if kinds <= SIMPLE else _pack(message)
+    except TOO_MUCH:
+        return None
+
+
+def pack_part(value: object, kinds: Kinds | None = None) -> Packed | None:
+    """Pack plain data, or return None if only serpent can carry it. ``kinds`` is the result of kinds_in()."""
+    try:
+        return Packed(pack_simple(value) if kinds and kinds <= SIMPLE else _pack(value), NO_FINGERPRINT)
     except TOO_MUCH:
         return None
 
@@ -131,11 +149,11 @@ def are_scalar_keywords(kwargs: Mapping[str, Any]) -> bool:
 
 
 def is_plain(values: Collection[Any]) -> bool:
-    return _kinds_in(values) is not None
+    return kinds_in(values) is not None
 
 
-def _kinds_in(level: Collection[Any]) -> set[type] | None:
-    """Return the types in plain data, or None for other data.
+def kinds_in(level: Collection[Any], has_text_keys: bool = False) -> Kinds | None:
+    """Return the types in plain data, or None for other data. They include EmptySet if it has any empty set.
 
     It checks the types and keys one level of nesting at a time, so that the loops over uniform data run in C.
     """
@@ -143,7 +161,7 @@ def _kinds_in(level: Collection[Any]) -> set[type] | None:
     for _ in range(_MAX_DEPTH):
         kinds = set(map(type, level))
         found |= kinds
-        if not (kinds <= _BUILTIN or all(map(_is_converted, kinds - _BUILTIN))):
+        if not (kinds <= BUILTIN or all(map(is_converted, kinds - BUILTIN))):
             return None
         below: list[Any] = []
         for kind in kinds & _CONTAINERS:
@@ -151,27 +169,29 @@ def _kinds_in(level: Collection[Any]) -> set[type] | None:
             if len(same) > _MANY:  # Drop duplicates, or circular data would multiply at each level.
                 same = dict(zip(map(id, same), same, strict=True)).values()
             if kind is dict:
-                if not _have_plain_keys(same):
+                if not _have_plain_keys(same, _TEXT if has_text_keys else _KEYS):
                     return None
                 below += chain.from_iterable(map(dict.values, same))
             elif kind is list or kind is tuple:
                 below += chain.from_iterable(same)
             elif not _KEYS.issuperset(map(type, chain.from_iterable(same))):
                 return None
+            elif not all(same):
+                found.add(EmptySet)
         if not below:
             return found
         level = below
     return None
 
 
-def _is_converted(kind: type) -> bool:
+def is_converted(kind: type) -> bool:
     registered = getattr(serpent, "_special_classes_registry", [object])
     return kind in _CONVERSIONS and not issubclass(kind, tuple(registered))
 
 
-def _have_plain_keys(dicts: Collection[dict[Any, Any]]) -> bool:
+def _have_plain_keys(dicts: Collection[dict[Any, Any]], kinds: frozenset[type]) -> bool:
     keys = set().union(*dicts)
-    if "__class__" in keys or not _KEYS.issuperset(map(type, keys)):
+    if "__class__" in keys or not kinds.issuperset(map(type, keys)):
         return False
     return "encoding" not in keys or not any(each.keys() == {"data", "encoding"} for each in dicts)
 

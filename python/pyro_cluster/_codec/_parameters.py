@@ -6,25 +6,56 @@ the arguments are converted by the likeliest pairing, and a stand-in for the dec
 
 from __future__ import annotations
 
+import dataclasses
 import types
-import typing
 from collections import abc
 from collections.abc import Callable, Mapping, Sequence
 from inspect import Parameter
-from typing import Any
+from typing import Any, NamedTuple
 
 from .._errors import InvalidArgument
 from .._signatures import signature_of
 from ._hints import Hint
+from ._implicit import Reader, implicit_hint
+from ._places import NO_HINT
 from ._shapes._plain import SCALARS
-
-ANY = Hint(Any, "argument")
+from ._typing import OPT_OUT, Typing
 
 _POSITIONAL = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
 _NAMED = (Parameter.KEYWORD_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
+_MAX_FORMS_OF_CALLS = 64  # for each method; callers choose the names of keywords, so they must not fill the memory
 
 
-class Pairing(typing.NamedTuple):
+@dataclasses.dataclass
+class Method:
+    """What the source says about a method. An override includes what its ``*args`` and ``**kwargs`` stand for."""
+
+    parameters: Sequence[Parameter]
+    hints: Mapping[str, Any]
+    markers: Mapping[str, object] = dataclasses.field(default_factory=dict)
+    """The defaults such as ``Field(gt=0)``, by the name of their parameter."""
+    is_generator: bool = False
+    is_decorated: bool = False
+    """Whether a decorator may supply some of the arguments."""
+    is_oneway: bool = False
+    inherited: abc.Set[str] = frozenset()
+    """The parameters that only the overridden method names."""
+
+
+def make_hint(
+    typing: Typing,
+    hint: Any,
+    name: str,
+    marker: object = None,
+    reader: Reader = Reader.PACKAGE,
+    takes_none: bool = False,
+) -> Hint:
+    if typing is Typing.IMPLICIT:
+        return implicit_hint(hint, name, marker, reader, takes_none)
+    return Hint(Any if hint is NO_HINT else hint, name, marker, for_http=reader is Reader.HTTP)
+
+
+class Pairing(NamedTuple):
     mismatches: int
     """The number of hinted parameters that lack a required argument, or get an argument that cannot be sent."""
     hints: list[Hint]
@@ -34,9 +65,9 @@ class Pairing(typing.NamedTuple):
 class Unsendable(Hint):
     """The unsupported hint of a parameter that a decorator may supply. It refuses an argument of the caller's."""
 
-    def __init__(self, error: TypeError) -> None:
+    def __init__(self, message: str) -> None:
         super().__init__(Any, "argument")
-        self._message = str(error)
+        self._message = message
 
     def describes(self, value: object) -> bool:
         return False
@@ -49,39 +80,62 @@ class Unsendable(Hint):
 
 
 class Parameters:
-    """The parameters of a method. ``markers`` maps parameter names to defaults such as ``Field(gt=0)``."""
+    """The parameters of a method, each with its Hint."""
 
-    def __init__(
-        self,
-        parameters: Sequence[Parameter],
-        hints: Mapping[str, Any],
-        is_decorated: bool,
-        markers: Mapping[str, object],
-    ) -> None:
-        self._parameters, self.is_decorated = parameters, is_decorated
-        self._hinted = hints.keys()
-        self.by_name = {
-            each.name: self._hint(each.name, hints.get(each.name, Any), markers.get(each.name)) for each in parameters
+    def __init__(self, method: Method, typing: Typing) -> None:
+        self._method, self._typing = method, typing
+        self._parameters = parameters = method.parameters
+        self.is_decorated = method.is_decorated
+        self._hinted = method.hints.keys()
+        self._unhinted = make_hint(typing, NO_HINT, "argument")
+        self.by_name = {each.name: self._hint(each) for each in parameters}
+        # An override may supply what it has inherited, so no default is filled in for that.
+        self.marked = {
+            name: hint for name, hint in self.by_name.items() if hint.marked and name not in method.inherited
         }
-        self.marked = {name: hint for name, hint in self.by_name.items() if hint.marked}
         self._positional = [each.name for each in parameters if each.kind in _POSITIONAL]
         self._positional_hints = [self.by_name[name] for name in self._positional]
         self._named = {each.name: self.by_name[each.name] for each in parameters if each.kind in _NAMED}
         by_kind = {each.kind: self.by_name[each.name] for each in parameters}
-        self._more_positional = by_kind.get(Parameter.VAR_POSITIONAL, ANY)
-        self._more_named = by_kind.get(Parameter.VAR_KEYWORD, ANY)
+        self._more_positional = by_kind.get(Parameter.VAR_POSITIONAL, self._unhinted)
+        self._more_named = by_kind.get(Parameter.VAR_KEYWORD, self._unhinted)
         self._takes_more_positional = Parameter.VAR_POSITIONAL in by_kind
+        self._passing: dict[tuple[object, ...], bool] = {}
 
-        self.scalars = [hint.scalar for hint in self._positional_hints]
-        """The types of arguments that need no conversion."""
-
-    def _hint(self, name: str, hint: Any, marker: object) -> Hint:
+    def _hint(self, parameter: Parameter) -> Hint:
+        method, name = self._method, parameter.name
+        hint, marker = method.hints.get(name, NO_HINT), method.markers.get(name)
         try:
-            return Hint(hint, name, marker)
-        except TypeError as error:
-            if not self.is_decorated:
+            return make_hint(self._typing, hint, name, marker, takes_none=parameter.default is None)
+        except (TypeError, NameError) as error:
+            if name in method.inherited:  # The override makes this argument from one of the caller's.
+                return self._unhinted
+            if not self.is_decorated or isinstance(error, NameError):
                 raise
-            return Unsendable(error)
+            return Unsendable(str(error) if self._typing is Typing.STRICT else f"{error}. Or {OPT_OUT}")
+
+    def pass_as_they_are(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> bool:
+        """Report whether received arguments need neither a conversion nor a check."""
+        kinds = tuple(map(type, args))
+        key = (*kinds, *kwargs, *map(type, kwargs.values())) if kwargs else kinds
+        answer = self._passing.get(key)
+        if answer is None:
+            answer = self._do_kinds_pass(kinds, kwargs)
+            if len(self._passing) < _MAX_FORMS_OF_CALLS:
+                self._passing[key] = answer
+        return answer
+
+    def _do_kinds_pass(self, kinds: Sequence[type], kwargs: Mapping[str, Any]) -> bool:
+        pairings = self.pairings(len(kinds), kwargs)
+        kinds = (*kinds, *map(type, kwargs.values()))
+        pairs = [pair for pairing in pairings for pair in zip(kinds, pairing.hints, strict=True)]
+        return not self.marked and all(kind in hint.passing for kind, hint in pairs)
+
+    def with_empty_texts(self, count: int, kwargs: Mapping[str, Any], names: abc.Iterable[str]) -> Mapping[str, Any]:
+        """Add an empty text for each of the named parameters that is hinted ``str``, and has no argument yet."""
+        given = {*self._positional[:count], *kwargs}
+        empty = [name for name in names if name in self._named and name not in given]
+        return {**kwargs, **{name: "" for name in empty if self._named[name].takes_text()}}
 
     def hints(self, count: int, names: abc.Iterable[str], supplied: int = 0) -> list[Hint]:
         """Return the hints of ``count`` positional arguments, followed by those of the keyword arguments ``names``.

@@ -5,9 +5,10 @@ from __future__ import annotations
 import asyncio
 import collections
 import contextlib
+import functools
 import typing
 from collections import abc
-from collections.abc import AsyncIterator, Awaitable, Iterator
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from typing import Any
 
 from .._errors import PyroError
@@ -19,28 +20,38 @@ _ITERATORS = (abc.Iterator, abc.Iterable, abc.Generator, abc.AsyncIterator, abc.
 _NEVER = (typing.NoReturn, typing.Never)
 
 
+class Postponed(functools.partial[Any]):
+    """A result that is dumped only when it is encoded, by calling this."""
+
+
 class Result:
-    def __init__(self, member: str, hint: Any, is_generator: bool, for_http: bool = False) -> None:
+    def __init__(self, member: str, hint: Any, is_generator: bool, make_hint: Callable[[Any, str], Hint]) -> None:
         self._member = member
         if typing.get_origin(hint) in (abc.Awaitable, abc.Coroutine):
             hint = typing.get_args(hint)[-1]
         streams = (typing.get_origin(hint) or hint) in _ITERATORS
         item = (typing.get_args(hint) or [Any])[0]
         whole = list.__class_getitem__(item) if streams else hint
-        self.whole = Hint(None if hint in _NEVER else whole, "result", for_http=for_http)
-        self.item = Hint(item, "item", for_http=for_http) if streams else self.whole
+        self.whole = make_hint(None if hint in _NEVER else whole, "result")
+        self.item = make_hint(item, "item") if streams else self.whole
         self._collects = not streams and self.whole.is_for(list, set, frozenset, tuple, abc.Iterable)
         is_dict = self.whole.is_for(dict, collections.OrderedDict, collections.defaultdict, collections.Counter)
         # A generator function cannot return a dict, so its hint describes the items.
         self._refuses_iterators = is_dict and not is_generator
 
-    def dump(self, result: Any, serializer_id: int) -> Any:
-        """Return plain data or a Packed value, or an awaitable or iterator that produces such data."""
+    def dump(self, result: Any, serializer_id: int, is_intercepted: bool = False) -> Any:
+        """Return plain data or a Packed value, or an awaitable or iterator that produces such data.
+
+        If the call ``is_intercepted``, a result that travels by Pyro's rules is Postponed, so that the interceptors
+        can still complete it. Any other is read within them, since it may need their database session.
+        """
         kind = type(result)
         if hasattr(kind, "__await__"):
             return self._awaited(result, serializer_id)
         if hasattr(kind, "__anext__") or hasattr(kind, "__next__"):
             return self._dump_lazy(result, serializer_id)
+        if is_intercepted and self.whole.travels_by_pyros_rules:
+            return Postponed(self._dump, self.whole, result, serializer_id)
         packed = self.whole.pack(result, is_result=True) if serializer_id == SERPENT else None
         return packed or self._dump(self.whole, result, serializer_id)
 

@@ -11,6 +11,7 @@ import serpent
 
 from . import _pydantic
 from ._notes import NAMELESS, Notes
+from ._packed import EmptySet
 from ._serpent_cost import DECODER, SMALL
 from ._subclasses import CONTENT_OF, check_attributes, lost_content
 
@@ -31,10 +32,13 @@ class _Writer(serpent.Serializer):  # type: ignore[misc]
         check_attributes(value)
         self.ser_default_class(value, out, level)
 
+    def ser_empty_set(self, value: object, out: list[str], level: int) -> None:
+        out.append("set()")
+
     # Serpent looks here only after the converters that are registered with it.
     dispatch = (
         serpent.Serializer.dispatch
-        | {float: ser_builtins_float, object: ser_instance}
+        | {float: ser_builtins_float, object: ser_instance, EmptySet: ser_empty_set}
         | dict.fromkeys(CONTENT_OF, ser_subclass)
     )
 

@@ -11,11 +11,12 @@ from .._state._storing._graph import reachable
 from . import _losses, _marshal, _msgpack, _packed, _serpent
 from ._notes import Noted, Notes
 from ._subclasses import writer_for
+from ._typing import Typing
 
 Serializer = Any  # Pyro5 has no type annotations
 
 SERPENT, MARSHAL, JSON, MSGPACK = 1, 2, 3, 4
-_PYROS_OWN = (SERPENT, MARSHAL, JSON, MSGPACK)
+PYROS_OWN = (SERPENT, MARSHAL, JSON, MSGPACK)
 
 UNREADABLE_RESULT = "the call ran, but its result cannot be read"
 
@@ -70,7 +71,7 @@ def loads_from_stranger(serializer: Serializer, payload: bytes) -> Any:
         return _marshal.parse(payload, strict=True)
     if serializer.serializer_id == SERPENT:
         return _serpent.parse_request(payload)
-    if serializer.serializer_id in _PYROS_OWN:
+    if serializer.serializer_id in PYROS_OWN:
         return parse(serializer.serializer_id, payload)
     return serializer.loads(payload)
 
@@ -89,14 +90,16 @@ def has_stock_proxy(serializer: Serializer, payload: bytes) -> bool:
     return any(type(part) is dict and part.get("__class__") in names for part in parts)
 
 
-def load_plain(serializer_id: int, payload: bytes, offsets: bytes = b"", notes: Notes | None = None) -> Any:
+def load_plain(
+    serializer_id: int, payload: bytes, offsets: bytes = b"", notes: Notes | None = None, aware: bool = True
+) -> Any:
     """Return the data for a receiver whose type hints choose the classes. ``notes`` gets what else the payload says."""
     if serializer_id == JSON and notes is not None:
         return _serpent.without_classes(json.loads(bytes(payload), parse_float=notes.parse_float), notes)
-    return _serpent.without_classes(parse(serializer_id, payload, offsets, aware=True), notes)
+    return _serpent.without_classes(parse(serializer_id, payload, offsets, aware), notes)
 
 
-def load(serializer: Serializer, payload: bytes, context: str, typed: bool = False, offsets: bytes = b"") -> Any:
+def load(serializer: Serializer, payload: bytes, context: str, typed: Typing = Typing.OFF, offsets: bytes = b"") -> Any:
     """Return the value in a payload, or raise a SerializeError whose message begins with ``context``.
 
     If ``typed``, the result is for Hint.read().
@@ -104,7 +107,7 @@ def load(serializer: Serializer, payload: bytes, context: str, typed: bool = Fal
     try:
         if typed:
             notes = Notes()
-            data = load_plain(serializer.serializer_id, payload, offsets, notes)
+            data = load_plain(serializer.serializer_id, payload, offsets, notes, aware=typed is not Typing.IMPLICIT)
             return data if data is None else Noted(data, notes)
         if serializer.serializer_id == MSGPACK:
             return _msgpack.parse(payload, offsets, classes=True)
@@ -123,8 +126,9 @@ def explain(error: BaseException, context: str) -> BaseException:
     if not (isinstance(error, errors.PyroError) and str(error).startswith(_UNKNOWN_CLASS)):
         return error
     explained: BaseException = errors.SerializeError(
-        f"{context}: Pyro5 does not load instances of {str(error).rpartition(': ')[2]}. Use @pc.typed (for events, "
-        "type=), send plain data such as dataclasses.asdict(value), or call Pyro5.api.register_dict_to_class in the receiver"
+        f"{context}: Pyro5 does not load instances of {str(error).rpartition(': ')[2]}. Hint it, and give the proxy "
+        "the class (for events, pass type=). Or send plain data such as dataclasses.asdict(value), or call "
+        "Pyro5.api.register_dict_to_class in the receiver"
     )
     vars(explained).update(vars(error))  # the remote traceback
     return explained

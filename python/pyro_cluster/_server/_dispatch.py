@@ -19,7 +19,9 @@ from .._client._call import BLOCKS_OTHER_CALLS
 from .._codec import _annotations, _packed
 from .._codec._encoding import ServerCodec
 from .._codec._large import SPLIT_FROM, Pieces
+from .._codec._notes import Notes
 from .._codec._received import withhold_from_stock_proxies
+from .._codec._typing import Typing
 from .._contract import Contract, contract_of
 from .._errors import Unavailable
 from .._interceptor import Interceptor, Invocation, arguments, run_intercepted
@@ -131,7 +133,7 @@ class Dispatcher:
         self.iterators = Iterators(self._log, self._end_stream, guard)
         self.name, self.interface, self._run = name, interface, run
         self._write = write
-        self.is_typed = bool(interface.signatures)
+        self.typing = interface.typing if interface.signatures else Typing.OFF
         self.reads = {"__getattr__"} | {
             name for name, method in interface.methods.items() if contract_of(method) is Contract.READ_ONLY
         }
@@ -141,7 +143,7 @@ class Dispatcher:
         self._oneway_capacity = None if limits_oneway else Capacity(None)
         self.has_limit = any(each.limit is not None for each in self.capacities)
         self.limits_concurrency = replicated or self.has_limit
-        self._interceptors = interceptors
+        self._interceptors, self.is_intercepted = interceptors, bool(interceptors)
         self._oneway = threading.Semaphore(max_oneway)
         self._log_lock = threading.Lock()
         self._logged: dict[tuple[str, str], float] = {}
@@ -203,7 +205,7 @@ class Dispatcher:
         self, connection: Connection, request: Any, call: CallInfo, context: contextvars.Context
     ) -> tuple[str, bytes | Pieces]:
         flags = request.flags
-        serializer = ServerCodec(serializer_of(request), request.annotations, connection.packs, self.is_typed)
+        serializer = ServerCodec(serializer_of(request), request.annotations, connection.packs, self.typing)
         serializer.proxy_refusal = self.refusal_for_stranger(connection)
         oneway, batch = flags & protocol.FLAGS_ONEWAY, flags & protocol.FLAGS_BATCH
         encoder = self.encoder(serializer, connection)
@@ -213,6 +215,8 @@ class Dispatcher:
             if flags & protocol.FLAGS_KEEPSERIALIZED:
                 target, method, blob = read_blob_call(request)
                 args, kwargs = (blob,), dict[str, Any]()
+                call._notes = Notes()
+                call._notes.is_from_package = False  # Only stock clients send blobs.
             else:
                 # The next line is part of the protocol: to Go, a traceback that ends in it means the call did not run.
                 # See core/internal/traceback/stock.go.
@@ -224,7 +228,7 @@ class Dispatcher:
             caller = ONEWAY_CALLER if oneway else connection
             if batch:
                 call._member = None  # its calls are counted one by one
-                is_intercepted, libraries = bool(self._interceptors), self.interface.libraries
+                is_intercepted, libraries = self.is_intercepted, self.interface.libraries
                 parts = None if oneway else BatchEncoder(serializer, connection, is_intercepted, libraries)
                 result = self._batch(call, target, args, caller, request, parts)
             elif oneway and method in self.interface.methods:
@@ -248,7 +252,7 @@ class Dispatcher:
         return error
 
     def encoder(self, codec: ServerCodec, connection: Connection) -> Encoder:
-        return Encoder(codec, connection, bool(self._interceptors), self.interface.libraries)
+        return Encoder(codec, connection, self.is_intercepted, self.interface.libraries)
 
     def reply(
         self,
@@ -305,7 +309,7 @@ class Dispatcher:
         if target != self.name:
             raise AttributeError(f"{target} has no attribute {method!r}")
         try:
-            member, operation = self.interface.operation(method, args, kwargs, call._notes)
+            member, operation = self.interface.operation(method, args, kwargs, call._notes, self.is_intercepted)
             call._member, call._reads = member, method in self.reads
             if self.guard:
                 self.guard.check(call._identity, member)
@@ -413,7 +417,7 @@ class Dispatcher:
     def _intercept(self, member: str, args: Any, kwargs: Any, run: Callable[[], Any]) -> Any:
         received = current_context.annotations
         annotations = {key: bytes(value) for key, value in received.items()} if received else {}
-        if self.is_typed:  # Only typed arguments can still be packed.
+        if self.typing:  # Only typed arguments can still be packed.
             args, kwargs = _packed.expand_arguments(args, kwargs)
         # An empty dict is not copied, because interceptors may rely on adding keyword arguments to it.
         invocation = Invocation(self.name, member, tuple(args), kwargs and {**kwargs}, annotations)

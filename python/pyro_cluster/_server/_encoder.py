@@ -18,6 +18,8 @@ from Pyro5.callcontext import current_context
 from .._codec import _packed, _remote_exceptions
 from .._codec._encoding import ServerCodec
 from .._codec._large import Pieces
+from .._codec._results import Postponed
+from .._codec._typing import Typing
 from .._codec._values import JSON, MARSHAL, MSGPACK, SERPENT, Serializer
 from .._libraries import Libraries
 from ._connection import Connection
@@ -61,7 +63,7 @@ class Encoder:
             return value
         encoded = Encoded()
         try:
-            encoded.payload = self._dump_result(value, encoded.annotations)
+            encoded.payload = self._dump_result(value() if type(value) is Postponed else value, encoded.annotations)
         except BaseException as error:  # noqa: BLE001 - serializers run the application's code
             encoded.failure = Raised(as_exception(error))
         return encoded
@@ -94,7 +96,8 @@ class Encoder:
 
     def _encode_exception(self, error: Exception) -> Encoded:
         server = self._connection.hidden_address()
-        return Encoded(dump_exception(self._codec.serializer, error, self._libraries, server, self._codec.is_typed))
+        is_strict = self._codec.typing is Typing.STRICT
+        return Encoded(dump_exception(self._codec.serializer, error, self._libraries, server, is_strict))
 
 
 class BatchEncoder(Encoder):

@@ -1,4 +1,4 @@
-"""Finds the members of a plain object, and marks a class as typed."""
+"""Finds the members of a plain object, and marks how its hints count."""
 
 from __future__ import annotations
 
@@ -7,15 +7,20 @@ import functools
 import inspect
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field, replace
-from typing import Any
+from typing import Any, overload
 
 import Pyro5.errors
 import Pyro5.server
 
-from .._codec._members import signatures_of
+from .._codec import _annotations
+from .._codec._members import scalar_parameters, signatures_of
 from .._codec._notes import Notes
+from .._codec._parameters import Parameters
 from .._codec._plain_defaults import use_plain_defaults, use_plain_defaults_in_subclasses
-from .._codec._signature import Signature
+from .._codec._shapes._plain import SCALARS
+from .._codec._signature import Signature, convert_texts
+from .._codec._typing import Typing
+from .._codec._values import SERPENT
 from .._libraries import Libraries
 from ._atomic import atomic_marks
 from ._class_mark import ClassMark
@@ -28,25 +33,38 @@ type Surround = Callable[[Callable[[], Any]], Any]
 """Wraps the run of a method in the other steps that may fail the call: interceptors and encoding the result."""
 
 _CONTAINER_METHODS = frozenset({"__contains__", "__delitem__", "__getitem__", "__iter__", "__len__", "__setitem__"})
+_FROM_URL = frozenset({_annotations.TEXT_ARGUMENTS, _annotations.EMPTY_ARGUMENTS})
 
 _TYPED = ClassMark("typed")
+_UNTYPED = ClassMark("untyped")
 
 
-def typed[T: type](cls: T) -> T:
-    """Declare that the arguments and results of a class arrive as their type hints say.
+@overload
+def typed[T: type](cls: T) -> T: ...
 
-    Without this mark, only plain data arrives unchanged. With it, so do dataclasses, pydantic models, enums, `Decimal`,
-    `datetime` and more. A wrong argument raises `InvalidArgument` in the caller, and the method does not run.
 
-    Only remote calls are converted and checked. A default such as `Field(False)` means its value in local calls too.
+@overload
+def typed[T: type](cls: bool) -> Callable[[T], T]: ...
 
-    The client must pass a typed class to `Cluster.proxy` too, or it gets plain data. `docs/typed.md` is the guide.
+
+def typed(cls: type | bool) -> Any:
+    """Check the type hints of a class strictly, or with `@pc.typed(False)` switch them off.
+
+    Hints work without this decorator: dataclasses, pydantic models, enums, `Decimal`, `datetime` and more arrive as
+    they were sent, if the client passes the class to `Cluster.proxy`. `docs/typed.md` is the guide.
+
+    `@pc.typed` checks the hints when the class is defined. It also checks built-in values, so that `"5"` or `None` for
+    an `int` raises `InvalidArgument` in the caller, and the method does not run. Only remote calls are checked.
+    A default such as `Field(False)` means its value in local calls too.
+
+    `@pc.typed(False)` is for a class that needs Pyro's converters or callbacks, or has hints that cannot be served.
+    Its values travel by Pyro's rules, so that a `Decimal` arrives as a string.
 
     Args:
-        cls: A class or a Protocol. Its subclasses are typed too.
+        cls: A class or a Protocol, or `False`. Subclasses inherit the nearest decorator.
 
     Returns:
-        The same class.
+        The same class, or for a `bool` a decorator.
 
     Raises:
         TypeError: `cls` is no class, has no public methods, or has an unsupported hint. If the hint is a forward
@@ -54,30 +72,53 @@ def typed[T: type](cls: T) -> T:
 
     Example:
         ```python
-        @dataclass
-        class Item:
-            name: str
-            price: Decimal
-
         @pc.typed
         class Shop:
-            def cheapest(self, items: list[Item]) -> Item:
-                return min(items, key=lambda item: item.price)
+            def restock(self, name: str, count: int) -> None: ...
 
-        item = cluster.proxy("shop", Shop).cheapest([Item("tea", Decimal("2.50"))])  # an Item
+        cluster.proxy("shop", Shop).restock("tea", "5")  # raises InvalidArgument
         ```
     """
-    if not isinstance(cls, type):
-        raise TypeError(f"@typed is for classes, not for {cls!r}")
-    _TYPED.put_on(cls)
+    if isinstance(cls, bool):
+        return typed if cls else _untyped
+    _mark(cls, _TYPED, unless=_UNTYPED)
     use_plain_defaults_in_subclasses(cls)
     with contextlib.suppress(NameError):
         Interface.for_callers(cls)
     return cls
 
 
-def is_typed(cls: type) -> bool:
-    return _TYPED.is_on(cls)
+def _untyped[T: type](cls: T) -> T:
+    _mark(cls, _UNTYPED, unless=_TYPED)
+    return cls
+
+
+def _mark(cls: type, mark: ClassMark, unless: ClassMark) -> None:
+    if not isinstance(cls, type):
+        raise TypeError(f"@typed is for classes, not for {cls!r}")
+    if unless.is_own(cls):
+        raise TypeError(f"{cls.__qualname__} has both @typed and @typed(False)")
+    mark.put_on(cls)
+
+
+def typing_of(cls: type) -> Typing:
+    for base in cls.__mro__:
+        if _TYPED.is_own(base):
+            return Typing.STRICT
+        if _UNTYPED.is_own(base):
+            return Typing.OFF
+    return Typing.IMPLICIT
+
+
+class _NoMembers(TypeError):
+    pass
+
+
+def signatures_for_callers(cls: type) -> dict[tuple[str, str], Signature]:
+    """Return the signatures for a proxy, whose class may be an empty placeholder."""
+    with contextlib.suppress(_NoMembers):
+        return Interface.for_callers(cls).signatures if typing_of(cls) else {}
+    return {}
 
 
 @dataclass(frozen=True)
@@ -109,9 +150,10 @@ class Interface:
         """Return what any server of a class may expose. That includes inherited members, because of ``own_packages``."""
         found = cls._members(served, Libraries(served))
         signatures = found._without_inherited().signatures
-        for name in found.inherited if is_typed(served) else ():
+        for name in found.inherited if found.typing else ():
             with contextlib.suppress(NameError, TypeError):  # No server can expose a member with such hints.
-                signatures |= signatures_of(served, _only(found.methods, name), _only(found.properties, name))
+                methods, properties = _only(found.methods, name), _only(found.properties, name)
+                signatures |= signatures_of(served, methods, properties, found.typing)
         return replace(found, signatures=signatures)
 
     @classmethod
@@ -132,7 +174,7 @@ class Interface:
             return cls(exposed_methods, exposed_properties, served=served, libraries=libraries)
         methods = {name: member for name, member in methods.items() if name[0] != "_" or name in _CONTAINER_METHODS}
         if not methods and not properties:
-            raise TypeError(f"{served.__qualname__} has no public methods")
+            raise _NoMembers(f"{served.__qualname__} has no public methods")
         owners = {name: _owner(served, name) for name in (*methods, *properties)}
         inherited = {name: owner for name, owner in owners.items() if libraries.define(owner)}
         return cls(methods, properties, served=served, libraries=libraries, inherited=inherited)
@@ -142,9 +184,9 @@ class Interface:
         methods = {name: member for name, member in self.methods.items() if name not in self.inherited}
         properties = {name: member for name, member in self.properties.items() if name not in self.inherited}
         signatures = {}
-        if is_typed(self.served):
+        if self.typing:
             use_plain_defaults(self.served)
-            signatures = signatures_of(self.served, methods, properties)
+            signatures = signatures_of(self.served, methods, properties, self.typing)
         if "__getitem__" in methods or "__iter__" in methods:
             # A proxy would imitate these with the other methods, and get wrong answers. So they are offered, and raise.
             methods |= {name: self.methods[name] for name in ("__contains__", "__iter__") if name in self.inherited}
@@ -159,6 +201,23 @@ class Interface:
             f"override it in {self.served.__qualname__}, or name its package in own_packages"
         )
 
+    @functools.cached_property
+    def typing(self) -> Typing:
+        return typing_of(self.served)
+
+    @functools.cached_property
+    def _unchecked(self) -> dict[str, Callable[[object, int, bool], Any]]:
+        """The methods that take any packed arguments as they are, each with the function that dumps its result.
+
+        A small call has no hot spot, so even to find out that its arguments pass would slow it by a twentieth.
+        """
+        signatures = {name: self.signatures.get((name, name)) for name in self.methods}
+        return {name: each.dump_result for name, each in signatures.items() if each and each.takes_all_plain_data}
+
+    @functools.cached_property
+    def _scalar_parameters(self) -> Callable[[str], Parameters]:
+        return functools.cache(functools.partial(scalar_parameters, self.served))
+
     @property
     def oneway(self) -> set[str]:
         return {name for name, method in self.methods.items() if getattr(method, "_pyroOneway", False)}
@@ -168,11 +227,26 @@ class Interface:
         """The signature of each method, as text for people."""
         return describe_methods(self.served, self.methods)
 
-    def operation(self, method: str, args: Any, kwargs: Any, notes: Notes | None = None) -> tuple[str, Operation]:
-        """Return the member that a request names, and what to do with it."""
+    def operation(
+        self, method: str, args: Any, kwargs: Any, notes: Notes | None = None, is_intercepted: bool = False
+    ) -> tuple[str, Operation]:
+        """Return the member that a request names, and what to do with it.
+
+        ``notes`` is None only for a packed call that has nothing but plain data.
+        """
+        if notes is None and (dump := self._unchecked.get(method)):
+
+            def run(obj: object) -> Any:
+                result = getattr(obj, method)(*args, **kwargs)
+                return result if type(result) in SCALARS else dump(result, SERPENT, is_intercepted)
+
+            return method, run
+
         name = args[0] if method in ("__getattr__", "__setattr__") else method
         if self.signatures and (signature := self.signatures.get((method, name))):
-            return name, lambda obj: signature.serve(obj, args, kwargs, notes)
+            if notes and notes.may_have_instances:
+                signature.check_instances(args, kwargs or {})
+            return name, functools.partial(signature.serve, args, kwargs, notes, is_intercepted)
         if method == "__getattr__" and name in self.properties:
             return name, lambda obj: getattr(obj, name)
         if method == "__setattr__" and name in self.properties:
@@ -180,12 +254,17 @@ class Interface:
         if method in self.methods:
             if method in self.inherited:
                 return name, functools.partial(self._refuse, name)
+            if notes and not _FROM_URL.isdisjoint(notes.annotations):
+                return name, functools.partial(self._call_with_texts, name, args, kwargs, notes)
             return name, lambda obj: getattr(obj, name)(*args, **kwargs)
         if Pyro5.server.is_private_attribute(name):
             raise AttributeError(f"attempt to access private attribute {name!r}")
         if name in self.inherited:
             raise AttributeError(self.advice(name))
         raise AttributeError(f"the object has no attribute {name!r}")
+
+    def _call_with_texts(self, name: str, args: Any, kwargs: Any, notes: Notes, obj: object) -> Any:
+        return getattr(obj, name)(*args, **convert_texts(name, self._scalar_parameters(name), len(args), kwargs, notes))
 
     def _refuse(self, name: str, _: object) -> None:
         raise TypeError(self.advice(name))  # After an AttributeError, a stock proxy would imitate the method.

@@ -19,6 +19,7 @@ from .._client._call import BLOCKS_OTHER_CALLS
 from .._codec import _fast_messages
 from .._codec._encoding import ServerCodec
 from .._codec._large import Pieces
+from .._codec._notes import Notes
 from .._codec._values import SERPENT
 from .._codec._wire import Message
 from .._io._ids import as_uuid, fresh_uuid
@@ -43,9 +44,10 @@ class FastPath:
     def __init__(self, dispatcher: Dispatcher, connection: Connection) -> None:
         self._dispatcher = dispatcher
         self._connection = connection
+        self._is_typed = bool(dispatcher.typing)
         self._is_leader = connection.credentials is not None
         self._read = _fast_messages.read_relayed_request if self._is_leader else _fast_messages.read_request
-        self._codec = ServerCodec.for_packed_call(serializers_by_id[SERPENT], dispatcher.is_typed)
+        self._codec = ServerCodec.for_packed_call(serializers_by_id[SERPENT], dispatcher.typing)
         self._encoder = dispatcher.encoder(self._codec, connection)
         self._served_context = contextvars.Context()
         self._served_context.run(BLOCKS_OTHER_CALLS.set, dispatcher.limits_concurrency)
@@ -87,7 +89,7 @@ class FastPath:
     ) -> bool:
         """Answer the bytes if they are a fast-path request, and report whether they were."""
         dispatcher = self._dispatcher
-        request = self._read(received, dispatcher.is_typed)
+        request = self._read(received, self._is_typed)
         if request is None or dispatcher.activity.is_draining:
             return False
         sequence, correlation, milliseconds, call_id, may_push_back, annotations, requested = request
@@ -109,7 +111,8 @@ class FastPath:
             call._reads = member in dispatcher.reads
         context.run(CURRENT.set, call)
 
-        _, operation = dispatcher.interface.operation(member, args, kwargs)
+        notes = Notes() if type(args) is _fast_messages.WithPacked else None
+        _, operation = dispatcher.interface.operation(member, args, kwargs, notes, dispatcher.is_intercepted)
         connection.idle_since, connection.owes_reply = None, True
         dispatcher.activity.begin()
         try:

@@ -22,6 +22,7 @@ from .._codec import _serpent, _values
 from .._codec._event_wire import EVENT_SERVICE, SERIALIZER, Refusal, sized, uvarint
 from .._codec._hints import Hint
 from .._codec._shapes._shape import Role
+from .._codec._unchanged import prepare_event
 from .._errors import NoRoom, NotExecuted, OutcomeUnknown
 from .._io._process import PerProcess, notice_fork
 from .._io._runtime import check_seconds, time_left
@@ -53,12 +54,14 @@ def encode_event(topic: str, data: object, id: str, key: str, hint: object) -> t
         if len(text.encode()) > 255:
             raise ValueError(f"{what} has {len(text.encode())} bytes, want at most 255")
     serializer = serializers.serializers[Pyro5.config.SERIALIZER]
-    if hint is not None:
+    if hint is None:
+        data = prepare_event(data, serializer.serializer_id)
+    else:
         expected = Hint.of(hint, "data")
         if expected.is_foreign(data):
             raise TypeError(f"data is a {type(data).__qualname__}: want {hint!r}")
         data = expected.dump(data, serializer.serializer_id)
-        expected.load(_serpent.restore_bytes(data), role=Role.EVENT)  # a subscriber could not tell the publisher
+        expected.load(_serpent.without_classes(data), role=Role.EVENT)  # a subscriber could not tell the publisher
     return bytes([serializer.serializer_id]), _values.dump_event(serializer, data)
 
 

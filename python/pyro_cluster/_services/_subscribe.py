@@ -17,6 +17,7 @@ from .._client._cut_off import is_cut_off
 from .._codec import _values
 from .._codec._event_wire import DeadLetter, Reader
 from .._codec._hints import Hint
+from .._codec._typing import Typing
 from .._errors import NotExecuted
 from .._io._runtime import check_seconds, run
 from ._job import Job, check_retry_delay
@@ -57,7 +58,7 @@ class BaseEvent[T = Any]:
             SerializeError: The message cannot be decoded, or does not match the type.
         """
         serializer, context = serializers.serializers_by_id[self._codec], "the event cannot be read"
-        data = _values.load(serializer, self._message, context, typed=self._hint is not None)
+        data = _values.load(serializer, self._message, context, Typing.STRICT if self._hint else Typing.OFF)
         return cast(T, self._hint.read(data, context) if self._hint else data)
 
     @property

@@ -60,6 +60,7 @@ def test_stock_pyro_reads_the_content(name, sent, received):
     assert (type(got), got) == (type(received), received)
 
 
+@pc.typed(False)
 class Echo:
     def echo(self, value):
         return value
@@ -76,7 +77,9 @@ def test_calls_and_events_carry_the_content(cluster, shared_cluster, serializer,
         assert echo.echo([Rendered("text"), Path("a"), Digest(b"\xff")]) == ["text", "a", b"\xff"]
         assert echo.rendered() == ["text", "a", b"\xff"]
     with cluster.subscribe(name) as events:
-        cluster.broadcast(name, {"body": Rendered("text"), "file": Path("a")})
+        cluster.broadcast(name, {"body": Rendered("text")})
+        assert events.get(timeout=30).data == {"body": "text"}
+        cluster.broadcast(name, {"body": Rendered("text"), "file": Path("a")}, type=dict)
         assert events.get(timeout=30).data == {"body": "text", "file": "a"}
 
 

@@ -258,7 +258,7 @@ def test_events(cluster):
     cluster.create_topic(topic)
     pytest.raises(TypeError, cluster.publish, topic, Item("tea", None), type=Item).match(r"data\.price")
     cluster.publish(topic, TEA, type=Item)
-    cluster.publish(topic, TEA)
+    cluster.publish(topic, {"name": "tea", "price": "2.50"})
     cluster.publish(topic, 1)
     with cluster.subscribe(topic, durable="shop", type=Item) as events:
         assert [events.get(60).data for _ in range(2)] == [TEA, TEA]

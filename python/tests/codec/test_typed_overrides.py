@@ -106,7 +106,21 @@ def test_it_supplies_the_first_argument():
         def total(self, *args, **kwargs):
             return super().total("a", *args, **kwargs)
 
-    assert served(Single)(2) == "aa"
+    assert served(Single)(count=2) == "aa"
+    pytest.raises(TypeError, served(Single), 2).match("tenant: .*name its parameters")
+
+
+def test_an_argument_that_may_be_shifted_does_not_stay_text():
+    class Tenants:
+        def total(self, tenant: str, price: Decimal) -> Decimal:
+            return price * 2
+
+    class Single(Tenants):
+        def total(self, *args, **kwargs):
+            return super().total("a", *args, **kwargs)
+
+    assert served(Single)(price="2") == 4
+    pytest.raises(TypeError, served(Single), "2").match("price: .*name its parameters")
 
 
 @pytest.mark.parametrize("hint", [socket.socket, "Unknown", dataclasses.make_dataclass("Row", [("a", "Unknown")])])
@@ -142,7 +156,13 @@ def test_it_takes_a_token_in_front():
         def total(self, *args):
             return super().total(*args[1:])
 
-    assert served(Guarded)("token", "2", 3, 0) == "6"
+    pytest.raises(TypeError, served(Guarded), "token", "2", 3, 0).match("name its parameters")
+
+    class Named(Shop):
+        def total(self, token: str, price, count):
+            return super().total(price, count)
+
+    assert served(Named)("token", "2", 3) == "6"
 
 
 @pytest.mark.parametrize("hints", [{"session": socket.socket}, {}])
@@ -162,8 +182,7 @@ def test_a_decorator_of_the_base_supplies_an_argument(hints):
         def total(self, *args, **kwargs):
             return super().total(*args, **kwargs)
 
-    assert served(Branch)(1.5, 7, "rent") == "[7, 'rent']"
-    assert served(Branch)(1.5, 7, 8) == "[7, 8]"
+    pytest.raises(TypeError, served(Branch), 1.5, 7, "rent").match("name its parameters")
 
 
 @pytest.mark.parametrize("decorate", [lambda method: method, functools.lru_cache])
@@ -196,8 +215,9 @@ def test_it_supplies_a_first_argument_that_cannot_be_sent(remote):
             return super().total(None, *args, **kwargs)
 
     total = remote(Connected)
-    assert total("a", 2) == total("a", count=2) == total("aa") == "aa"
-    pytest.raises(pc.InvalidArgument, total, "a", -2)
+    assert total(item="a", count=2) == total("a", count=2) == total("aa") == "aa"
+    pytest.raises(pc.InvalidArgument, total, "a", count=-2)
+    pytest.raises(pc.InvalidArgument, total, "a", 2).match("name its parameters")
 
 
 def test_it_makes_a_first_argument_from_one_of_the_callers(remote):
@@ -230,11 +250,14 @@ class Decorated(Shop):
 
 
 @pytest.mark.parametrize("cls", [Adding, Skipping, Decorated])
-def test_an_override_that_cannot_inherit_the_hints_is_reported_once(remote, cls, caplog):
-    for each in cls, type("Subclass", (cls,), {}):
-        assert remote(each)(Decimal(2), count=-3) == -6
-    [warning] = [message for message in caplog.messages if ".total" in message]
-    assert f"{cls.__name__}.total are neither converted nor checked" in warning
+def test_keywords_get_the_hints_of_the_base(remote, cls):
+    total = remote(cls)
+    assert total(Decimal("2.50"), count="2") == 5
+    pytest.raises(pc.InvalidArgument, total, Decimal(2), count=-3).match("count")
+
+
+def test_an_own_parameter_does_not_take_the_hint_of_a_forwarded_one(remote):
+    assert remote(Adding)(Decimal(2), False, count=3) == 6
 
 
 def test_two_servers_report_an_override_once(remote, caplog):
@@ -275,7 +298,7 @@ def test_stacked_overrides_inherit_the_hints(remote, base):
     pytest.raises(pc.InvalidArgument, total, 2, 1, fee=-1).match("fee")
 
 
-def test_stacked_overrides_may_move_arguments_and_drop_none(remote):
+def test_stacked_overrides_that_move_arguments_take_keywords(remote):
     @pc.typed
     class Till:
         def total(self, item: str, currency: str, count: int = 1) -> str:
@@ -283,20 +306,13 @@ def test_stacked_overrides_may_move_arguments_and_drop_none(remote):
 
     class InEuros(Till):
         def total(self, item, *args, **kwargs):
-            given = {name: value for name, value in kwargs.items() if value is not None}
-            return super().total(item, "EUR", *args, **given)
+            return super().total(item, "EUR", *args, **kwargs)
 
     total = remote(logged(InEuros))
-    assert total("tea", 2) == "2 tea in EUR"
-    assert total("tea", count=None) == "1 tea in EUR"
+    assert total("tea", count=2) == "2 tea in EUR"
+    pytest.raises(pc.InvalidArgument, total, "tea", 2).match("name its parameters")
     pytest.raises(pc.InvalidArgument, total, None, 2).match("item")
     pytest.raises(pc.InvalidArgument, total, "tea", count="many").match("count")
-
-    class Guarded(InEuros):
-        def total(self, *args):
-            return super().total(*args[2:])
-
-    assert remote(Guarded)("user", "token", "tea") == "1 tea in EUR"
 
 
 def test_a_broken_constraint_is_no_sign_of_a_supplied_argument(remote):
@@ -325,30 +341,3 @@ def test_a_stack_checks_what_its_lower_override_names(remote):
     total = remote(logged(OfOneUser))
     assert total(5) == 5
     pytest.raises(pc.InvalidArgument, total, -5).match("count")
-
-
-def test_a_stack_takes_none_where_that_is_the_default_of_its_lower_override(remote):
-    class Lower(Shop):
-        def total(self, *args, count=None):
-            return super().total(*args, count=count or 1)
-
-    class Upper(Lower):
-        def total(self, price, **kwargs):
-            return super().total(price, **kwargs)
-
-    assert remote(Upper)(2, count=None) == 2
-
-
-def test_a_stack_that_supplies_a_connection_checks_the_other_arguments(remote):
-    class Audited(Ledger):
-        def total(self, link, item, *args):
-            return super().total(link, item, *args)
-
-    @pc.typed
-    class Connected(Audited):
-        def total(self, *args):
-            return super().total(None, *args)
-
-    total = remote(Connected)
-    assert total("a", 2) == "aa"
-    pytest.raises(pc.InvalidArgument, total, [1]).match("item")

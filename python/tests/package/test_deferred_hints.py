@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from random import Random
 
 
+@pc.typed(False)
 class Counter:
     def double(self, number: Decimal) -> Decimal:
         return 2 * number
@@ -29,6 +30,7 @@ class Counter:
         yield 2
 
 
+@pc.typed(False)
 class Counting(Protocol):
     def count(self) -> AsyncIterator[int]: ...
     def repeat(self) -> AsyncIterator: ...

@@ -5,8 +5,10 @@ file as a program.
 """
 
 import contextlib
+import datetime
 import itertools
 import json
+import math
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
@@ -14,7 +16,8 @@ from pathlib import Path
 
 import pyro_cluster as pc
 import pytest
-from released import LAST, TODAY, cluster_of, environment, recorded_calls
+from application import VALUES
+from released import HELPERS, LAST, TODAY, cluster_of, environment, recorded_calls
 
 pytestmark = pytest.mark.releases
 
@@ -43,9 +46,19 @@ def serving(cluster, version, application=APPLICATION):
             server.kill()
 
 
+def is_changed_result(recorded, key):
+    """Report whether the last release delivers a result unequal. Today's server refuses it, or delivers it equal."""
+    _, role, name = key.split(" ", 2)
+    if role != "result" or name in ("nan", "exception"):
+        return False
+    return eval(recorded[key], {"inf": math.inf, "datetime": datetime}) != VALUES[name]
+
+
 @pytest.mark.parametrize(("client", "server", "nodes"), MIXES)
 def test_versions_work_together(client, server, nodes):
     recorded = json.loads(RECORD.read_text())
+    if server == TODAY:
+        recorded = {key: text for key, text in recorded.items() if not is_changed_result(recorded, key)}
     with cluster_of(nodes) as cluster, contextlib.ExitStack() as successor:
         with serving(cluster, server):
             for target in "group", "replicated":
@@ -67,6 +80,14 @@ def test_typed_calls_between_versions(released_end):
         for target in "group", "replicated":
             seen = run(cluster, client, "call", target, application=TYPED_APPLICATION)
             assert {case: seen[case] for case in want} == want, target
+
+
+@pytest.mark.parametrize(("client", "server"), [(LAST, LAST), (LAST, TODAY), (TODAY, LAST)])
+def test_a_class_without_a_decorator_between_versions(client, server):
+    program = [sys.executable, HELPERS / "kept_values.py"]
+    with cluster_of(TODAY) as cluster, serving(cluster, server, program):
+        for target in "group", "replicated":
+            assert run(cluster, client, "call", target, application=program) == [], target
 
 
 LARGE_ARRAYS = """

@@ -207,6 +207,7 @@ def test_a_stranger_cannot_make_the_server_use_a_stock_proxy(nodes, replicated, 
 
 
 def test_a_permitted_caller_may_send_a_stock_proxy(nodes):
+    @pc.typed(False)
     class Registry:
         def add(self, proxy):
             return str(proxy._pyroUri)

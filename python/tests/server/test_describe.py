@@ -64,6 +64,7 @@ class TypedSeats(Seats):
     pass
 
 
+@pc.typed(False)
 class OddSeats(Seats):
     def unresolved(self, share: "list[Fraction]", other: "Annotated[Fraction, 'hidden']"): ...
 
@@ -133,6 +134,7 @@ def test_a_replicated_object_shows_neither_its_nodes_nor_their_methods(shared_cl
 
 
 def test_no_hint_is_evaluated(shared_cluster, capsys):
+    @pc.typed(False)
     class Noisy:
         def hold(self, seat: "print('evaluated')"): ...
 

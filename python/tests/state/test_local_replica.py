@@ -216,7 +216,8 @@ def test_what_a_replica_refuses_or_changes(host):
     assert counter.value == 0
     with pytest.raises(AttributeError):
         counter.unknown()
-    assert counter.echo([Decimal(1), (1, 2), {3}]) == ["1", (1, 2), {3}]
+    assert counter.echo([(1, 2), {3}]) == [(1, 2), {3}]
+    pytest.raises(pc.InvalidArgument, counter.echo, Decimal(1)).match("would not arrive equal")
     assert counter.context() == [None, None]
 
 

@@ -34,7 +34,7 @@ class Leaf(Shape):
         """The type of the data that needs neither a check nor a conversion, if there is one."""
 
     def load(self, data: Any, reading: Reading) -> Any:
-        if type(data) is self.scalar:
+        if type(data) is self.scalar or (self.scalar and reading.lets_pass(data)):
             return data
         try:
             return self._convert(data)

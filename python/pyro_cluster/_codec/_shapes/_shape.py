@@ -130,6 +130,12 @@ class Reading:
     """Converts a leaf of a result that msgspec has refused to the given class. It raises TypeError or ValueError."""
     is_trial: bool = False
     """Whether this is a trial load, by which the sender checks how its value would arrive."""
+    is_lenient: bool = False
+    """Whether the data is for a class without a decorator."""
+
+    def lets_pass(self, data: object) -> bool:
+        """Report whether data passes for any built-in scalar. A text does not, since it may stand for a Decimal."""
+        return self.is_lenient and type(data) in SCALARS and type(data) is not str
 
 
 class Shape:

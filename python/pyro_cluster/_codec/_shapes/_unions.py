@@ -144,6 +144,10 @@ class Union(Shape):
         return frozenset(found | {type(None)} if self.is_optional else found)
 
     @functools.cached_property
+    def _has_only_scalars(self) -> bool:
+        return all(isinstance(each, Leaf) and each.scalar for each in self.alternatives)
+
+    @functools.cached_property
     def _candidates_by_type(self) -> dict[type, list[tuple[Shape, set[str]]]]:
         """For lists, dicts and texts, the alternatives that may take them, each with the keys that it needs.
 
@@ -294,6 +298,8 @@ class Union(Shape):
 
     def load(self, data: Any, reading: Reading) -> Any:
         if type(data) in self.scalars or (data is None and self.is_optional):
+            return data
+        if reading.lets_pass(data) and self._has_only_scalars:
             return data
         if len(self.alternatives) > 1 and (named := self.named(data, reading)):
             return named.load(data, reading)
