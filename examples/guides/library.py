@@ -30,7 +30,6 @@ class BookRow(Base):
     year: Mapped[int]
 
 
-@pc.typed
 class Library:
     def __init__(self, engine: Engine) -> None:
         self.sessions = sessionmaker(engine)

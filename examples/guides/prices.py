@@ -8,7 +8,6 @@ import pyro_cluster as pc
 PRICES = {"tea": Decimal("2.50"), "coffee": Decimal("3.20")}
 
 
-@pc.typed  # arguments and results arrive as their hints say
 class Prices:
     @pc.read_only  # a call may be sent again if its reply is lost
     def total(self, item: str, count: int = 1) -> Decimal:

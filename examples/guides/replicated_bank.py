@@ -5,7 +5,6 @@ import logging
 import pyro_cluster as pc
 
 
-@pc.typed  # arguments and results arrive as their hints say
 class Bank:
     def __init__(self) -> None:
         self.balances: dict[str, int] = {}

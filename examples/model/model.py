@@ -20,7 +20,6 @@ def profile(network: Network, user: str) -> NDArray[np.float32]:
     return network.embed(f"the history of {user}")
 
 
-@pc.typed
 class Model:
     def __init__(self) -> None:
         self._network = Network(WEIGHTS_FILE)

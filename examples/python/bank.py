@@ -6,7 +6,6 @@ from decimal import Decimal
 import pyro_cluster as pc
 
 
-@pc.typed  # arguments and results arrive as their hints say
 class Bank:
     def __init__(self) -> None:
         self.accounts: pc.Table[str, Decimal] = pc.Table()  # a dict that saves only what a call touches

@@ -8,7 +8,6 @@ import pyro_cluster as pc
 PRICES = {"tea": Decimal("4.50"), "pot": Decimal("32.00")}
 
 
-@pc.typed
 class Catalog:
     @pc.read_only
     def price(self, item: str) -> Decimal:

@@ -7,7 +7,6 @@ import provider
 import pyro_cluster as pc
 
 
-@pc.typed
 class Payments:
     def charge(self, customer: str, amount: Decimal) -> None:
         provider.charge(customer, amount)

@@ -12,7 +12,6 @@ class Order:
     items: dict[str, int]
 
 
-@pc.typed
 class Shop:
     def __init__(self) -> None:
         self.stock: pc.Table[str, int] = pc.Table()
