@@ -18,10 +18,26 @@ type price struct {
 	Parts  []int
 }
 
+// amount and note supply their own wire forms.  Only an empty note is sent as None.
+type (
+	amount struct{ Cents int }
+	note   struct{ Text string }
+)
+
+func (a amount) MarshalPython() (any, error) { return map[string]any{"cents": a.Cents}, nil }
+
+func (n note) MarshalPython() (any, error) {
+	if n.Text == "" {
+		return nil, nil
+	}
+	return map[string]any{"text": n.Text}, nil
+}
+
 // till has methods that show what they have got.
 type till struct{ Limits []int }
 
 func (*till) Sell(_ context.Context, p price) string      { return fmt.Sprint(p) }
+func (*till) Pay(a amount, n note) string                 { return fmt.Sprint(a, n) }
 func (*till) Count(n int) string                          { return fmt.Sprint(n) }
 func (*till) Sum(first float64, others ...float32) string { return fmt.Sprint(first, others) }
 func (*till) Rate(f *float64) string                      { return fmt.Sprint(*f) }
@@ -45,6 +61,8 @@ func TestNoneAndNonFiniteArguments(t *testing.T) {
 		{"count", []any{nil}, "count() argument 'n': got None"},
 		{"count", []any{python.Kwargs{"n": nil}}, "count() argument 'n': got None"},
 		{"sell", []any{nil}, "sell() argument 1: got None"},
+		{"pay", []any{nil, note{}}, "pay() argument 1: got None"},
+		{"pay", []any{amount{5}, note{}}, "{5} {}"},
 		{"sum", []any{1, 2, nil}, "sum() argument 3: got None"},
 		{"stock", []any{dict{"tea": nil}}, "stock() argument 1: tea: got None"},
 		{"sell", []any{dict{"parts": []any{1, nil}}}, "sell() argument 1: parts[1]: got None"},

@@ -70,9 +70,19 @@ func takesNone(t reflect.Type) bool {
 	case reflect.Pointer, reflect.Interface, reflect.Slice, reflect.Map:
 		return true
 	}
-	isEmpty := t.Size() == 0                                      // as the values of a map that serves as a set
-	mayBeSentAsNone := t.Implements(reflect.TypeFor[Marshaler]()) // by a caller in Go
-	return t == orderedType || isEmpty || mayBeSentAsNone
+	isEmpty := t.Size() == 0 // as the values of a map that serves as a set
+	return t == orderedType || isEmpty || isZeroSentAsNone(t)
+}
+
+// isZeroSentAsNone reports whether a caller in Go sends None for the zero value of t, as for an optional type.
+func isZeroSentAsNone(t reflect.Type) bool {
+	zero, ok := reflect.New(t).Interface().(Marshaler)
+	if !ok {
+		return false
+	}
+	defer func() { _ = recover() }() // A zero value that cannot be marshalled is not None.
+	value, err := zero.MarshalPython()
+	return value == nil && err == nil
 }
 
 func prepareList(itemType reflect.Type, value any, depth int) (any, error) {
