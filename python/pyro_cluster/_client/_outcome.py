@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import enum
 import operator
+import re
 from collections.abc import Container
 
 from Pyro5 import errors
@@ -12,6 +13,9 @@ from Pyro5.protocol import FLAGS_EXCEPTION, FLAGS_ITEMSTREAMRESULT
 from .._codec import _annotations
 from .._codec._codes import Code, code_of
 from .._errors import NamingError, PyroError, is_unavailable
+
+# By these errors of agents/servant.go, a host says that the agent has not run, and is to be looked up again.
+_OF_AGENT_HOST = re.compile(r"the agent \S+ is not here|there is no agent \S+|the host \S+ has no lease now: try again")
 
 
 class Outcome(enum.Enum):
@@ -78,7 +82,7 @@ def without_naming_error(error: BaseException, object_id: str) -> BaseException:
         return error
     is_of_name_server = object_id.startswith("Pyro.")  # or of another service of the nodes
     is_about_own_name = error.args == (f"{object_id} is no replicated object",)  # as a node says of one that ended
-    if is_of_name_server or is_about_own_name:
+    if is_of_name_server or is_about_own_name or _OF_AGENT_HOST.fullmatch(str(error)):
         return error
     replacement = PyroError(f"NamingError in the remote method: {error}")
     replacement.__cause__ = error

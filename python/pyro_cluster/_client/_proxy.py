@@ -52,13 +52,13 @@ async def _call_typed(group: Group, call: Call, signature: Signature) -> Any:
     call.typed = signature.typing_of_result
     result = await make_call(group, call)
     if isinstance(result, AsyncRemoteIterator):
-        result.convert = functools.partial(signature.load_item, serializer_id=group.serializer_id)
+        result.convert = signature.load_item
         result.typing = call.typed
         return result
     if result is None and group.metadata and call.method.request in group.metadata.oneway:
         return None
     try:
-        return signature.load_result(result, group.serializer_id)
+        return signature.load_result(result)
     except Exception as error:
         call.has_returned = True
         group.failures.count(call, error)

@@ -9,6 +9,7 @@ import time
 from .._codec import _annotations
 from .._codec._fast_messages import CALL_ID, PUSHBACK
 from .._codec._large import SPLIT_FROM, Pieces
+from .._codec._typing import Typing
 from .._codec._wire import encode_annotations
 from .._contract import Contract
 from .._io._ids import fresh_id
@@ -95,6 +96,7 @@ class Route:
                 call.may_pack and not self.oneway,
                 call.has_dumped_arguments,
                 call.kinds,
+                call.typed is Typing.STRICT,
             )
             call.encoded = codec.kind, self._object_id, payload, added
         else:

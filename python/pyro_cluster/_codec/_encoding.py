@@ -35,6 +35,7 @@ _PLACEHOLDER = "the arguments are in the annotation PCPK"
 # The size limit of a packed call through a node. The call may have to be repeated in serpent, for a member that runs
 # stock Pyro. That needs up to six times as many bytes, which a node must still accept.
 _MAX_RELAYED = 64 << 10
+_TEXT_FORMS = b"NaN", b"Infinity", b"base64"  # A request without these has no float and no bytes as text.
 _NONE: Mapping[str, bytes] = {}
 
 
@@ -66,18 +67,22 @@ class ClientCodec:
         may_repeat: bool = False,
         typed: bool = False,
         kinds: Kinds | None = None,
+        is_strict: bool = False,
     ) -> tuple[bytes | Pieces, Mapping[str, bytes]]:
         """Return the payload and its annotations.
 
         ``may_repeat`` says that the caller handles NotUnpacked, and ``typed`` that hints have dumped the arguments.
-        ``kinds`` are the types within the arguments, if they are known.
+        ``kinds`` are the types within the arguments, if they are known. ``is_strict`` means ``@pc.typed``.
         """
         try:
-            return self._dump_call(target, method, args, kwargs, may_repeat, typed, kinds)
+            payload, annotations = self._dump_call(target, method, args, kwargs, may_repeat, typed, kinds)
         except (TypeError, ValueError, errors.SerializeError) as error:
             if len(error.args) == 1 and (name := self._unsendable_argument(args, kwargs)):
                 error.args = (f"{method}() argument {name} cannot be sent: {error}",)
             raise
+        if self._id in (JSON, MARSHAL) and (self._direct or self._relayed) and not is_strict:
+            return payload, {_annotations.UTC_OFFSETS: b""}  # Nothing else would show that the caller has the package.
+        return payload, annotations
 
     def _unsendable_argument(self, args: tuple[Any, ...], kwargs: Mapping[str, Any]) -> str:
         """Return the number or the name of the argument that the serializer has refused, since it does not say."""
@@ -109,10 +114,10 @@ class ClientCodec:
                 args, kwargs = _packed.expand_arguments(args, kwargs)
             payload = _serpent.dump((target, method, args, kwargs), bytes_repr=True)
             return payload + _WANTS_PACKED if self._direct or self._relayed else payload, _NONE
-        annotations = {_annotations.UTC_OFFSETS: b""} if self._direct or self._relayed else {}
-        if self._id == MSGPACK and annotations:
+        if self._id == MSGPACK and (self._direct or self._relayed):
+            annotations = {_annotations.UTC_OFFSETS: b""}
             return _msgpack.dump((target, method, args, kwargs), annotations), annotations
-        return bytes(writer_for(self._serializer).dumpsCall(target, method, args, kwargs)), annotations
+        return bytes(writer_for(self._serializer).dumpsCall(target, method, args, kwargs)), _NONE
 
     def load_result(self, reply: Any, typed: Typing) -> Any:
         if self._id != SERPENT or reply.data[:1] != _RESULT:
@@ -242,7 +247,9 @@ class ServerCodec:
         notes.is_from_package = self._reply_packed or self._offsets is not None
         if kind not in _values.PYROS_OWN:
             return self.serializer.loadsCall(payload)
-        notes.is_as_parsed, notes.has_texts = True, kind == JSON or not notes.is_from_package
+        notes.is_as_parsed = True
+        notes.has_texts = kind == JSON or (not notes.is_from_package and any(word in payload for word in _TEXT_FORMS))
+        notes.lacks_tuples = kind in (JSON, MSGPACK) or not notes.is_from_package
         notes.may_have_instances = b"__class__" in payload
 
         if kind == JSON:

@@ -55,6 +55,11 @@ def has_models(value: object) -> bool:
     return any(is_model_class(type(item)) for item in _walk(value))
 
 
+def has_masks(value: object) -> bool:
+    """Report whether a value has such a model, or one of pydantic's secrets."""
+    return any(is_model_class(type(item)) or hasattr(type(item), "get_secret_value") for item in _walk(value))
+
+
 def exceptions_in(value: object) -> Iterator[BaseException]:
     """Yield the exceptions that a serializer would write with a value."""
     return (item for item in _walk(value, always=BaseException) if isinstance(item, BaseException))

@@ -64,7 +64,7 @@ class Hint:
         self._has_durations = any(map(is_duration, shape.reachable))
         self._one_pass = OnePass.of(hint, shape)
         self._is_array = type(shape) is Array
-        self._reads_back = shape.may_change and not for_http  # An HTTP caller makes no classes, and gets masks.
+        self.reads_back = shape.may_change and not for_http  # An HTTP caller makes no classes, and gets masks.
 
     @staticmethod
     def of(hint: Any, name: str) -> Hint:
@@ -81,7 +81,7 @@ class Hint:
         if not self._one_pass:
             return None
         packed = self._one_pass.pack(value, is_result)
-        needs_a_closer_look = packed and self._reads_back and not self._one_pass.survives(packed)
+        needs_a_closer_look = packed and self.reads_back and not self._one_pass.survives(packed)
         return None if needs_a_closer_look else packed
 
     def dump(self, value: object, serializer_id: int, role: Role = Role.EVENT, subject: str = "") -> Any:
@@ -92,7 +92,7 @@ class Hint:
         paths = WindowsPaths() if self._shape.has_paths else None
         try:
             data = self._dump(value, serializer_id, writing, paths)
-            if self._reads_back or self._may_arrive_as_another_class(data, serializer_id):
+            if self.reads_back or self._may_arrive_as_another_class(data, serializer_id):
                 reading = Reading(role=role, coerce=_pydantic.converted, is_trial=True, is_lenient=self._is_lenient)
                 if changed := self._read_back(value, data, serializer_id, writing, reading):
                     faults = [{"path": self._name + path, "reason": _CHANGED} for path in changed[:MAX_FAULTS]]
@@ -156,7 +156,7 @@ class Hint:
         except Exception:  # noqa: BLE001 - the receiver says what is wrong, and a validator may work only there
             return []
         _pydantic.check_arrival(self._shape, value, arrived)
-        if not self._reads_back:
+        if not self.reads_back:
             return []
         with contextlib.suppress(Exception):  # It only saves the comparison of each field, which takes much longer.
             if not self._shape.has_custom_dumps and self._dump(arrived, serializer_id, writing) == data:
@@ -229,8 +229,13 @@ class Hint:
         leaves = [each for each in self._shape.reachable if isinstance(each, Leaf)]
         return self._shape.has_records or any(each.cls not in (*each.wire, object) for each in leaves)
 
-    def takes_text(self) -> bool:
-        return any(is_leaf_of(each, str) for each in leaves_of_union(self._shape))
+    def takes_empty_text(self) -> bool:
+        """Report whether the hint is ``str``, without a constraint that would refuse the empty field of a form."""
+        with contextlib.suppress(InvalidArgument):
+            if any(is_leaf_of(each, str) for each in leaves_of_union(self._shape)):
+                self.load("")
+                return True
+        return False
 
     def wants_a_record(self) -> bool:
         return unwrapped(self._shape).is_record

@@ -11,8 +11,9 @@ import enum
 from collections.abc import Iterator
 from typing import Any
 
+from .._errors import InvalidArgument
 from . import _packed, _serpent
-from ._foreign import has_models
+from ._foreign import has_masks
 from ._hints import Hint
 from ._notes import Notes
 from ._packed import SCALARS_AND_BYTES, Packed
@@ -37,15 +38,21 @@ class Reader(enum.Enum):
 
 
 def implicit_hint(
-    hint: Any, name: str, marker: object = None, reader: Reader = Reader.PACKAGE, takes_none: bool = False
+    hint: Any,
+    name: str,
+    marker: object = None,
+    reader: Reader = Reader.PACKAGE,
+    takes_none: bool = False,
+    is_guessed: bool = False,
 ) -> Hint:
     """Return the hint of a parameter or a result, or raise TypeError. ``hint`` may be NO_HINT.
 
     ``takes_none`` says that the parameter's default is None, which a caller may therefore pass too.
+    ``is_guessed`` says that a decorator or an override may give the argument to another parameter.
     """
     shape = builtin_shape(hint) if marker is None else None
     if shape is not None:
-        return BuiltinHint(shape, name, reader)
+        return BuiltinHint(shape, name, reader, is_guessed)
     return ClassHint(Any if hint is NO_HINT else hint, name, marker, reader, takes_none)
 
 
@@ -54,13 +61,14 @@ class BuiltinHint(Hint):
 
     travels_by_pyros_rules = True
 
-    def __init__(self, shape: Shape, name: str, reader: Reader) -> None:
+    def __init__(self, shape: Shape, name: str, reader: Reader, is_guessed: bool) -> None:
         super().__init__(Any, name, for_http=reader is Reader.HTTP)
         self._shape, self._reader = shape, reader
         self._place = place = Place([shape])
         are_containers = [each in (*place.sequences, *place.dicts) for each in place.shapes]
-        self._needs_container = bool(are_containers) and all(are_containers) and not _holds_texts(place)
-        self.reads_all_as_it_is = not place.makes_containers
+        is_container = bool(are_containers) and all(are_containers) and not _holds_texts(place)
+        self._needs_container = is_container and not is_guessed
+        self.reads_all_as_it_is = not (place.makes_containers or place.makes_tuples)
         self.passing = (_NONE if self._needs_container else SCALARS_AND_BYTES) | (
             frozenset() if place.makes_containers else _CONTAINERS
         )
@@ -99,7 +107,7 @@ class BuiltinHint(Hint):
         """Leave a result to Pyro's conversions, unless the package's clients would get it converted by its hint."""
         if plain_kinds(value, ANYTHING, serializer_id) is not None:
             return value
-        if self._reader is Reader.HTTP and has_models(value):  # Pyro would write what a model masks or excludes.
+        if self._reader is Reader.HTTP and has_masks(value):  # Pyro would write what is masked or excluded.
             return Hint(Any, self._name, for_http=True).dump(value, serializer_id, Role.RESULT)
         if self._place.shapes and not self._place.has_only_any:
             with contextlib.suppress(WouldChange):
@@ -111,7 +119,7 @@ class BuiltinHint(Hint):
         try:
             if role is Role.ARGUMENT and self._needs_container and type(data) in SCALARS_AND_BYTES - _NONE:
                 return super().load(data)  # This raises. A method would take a text for a list of its characters.
-            return self._place.restore(data, has_texts=notes is not None and notes.has_texts)
+            return self._place.restore(data, notes or Notes())
         except RecursionError:
             raise self._explain(Mismatch("the value is nested too deeply")) from None
 
@@ -121,6 +129,9 @@ class BuiltinHint(Hint):
 
     def fits(self, data: object) -> bool:
         return not self._place.shapes or super().fits(data)
+
+    def wants_a_record(self) -> bool:
+        return False
 
     def is_for(self, *classes: type) -> bool:
         return False  # An iterator is streamed whatever the hint says, as its callers of release 0.10 expect.
@@ -155,7 +166,12 @@ class ClassHint(Hint):
             if not _packed.is_converted(type(value)) or serializer_id != SERPENT:
                 with contextlib.suppress(WouldChange):
                     return Sender(serializer_id, role, self._reader is Reader.PACKAGE).prepare(value, UNHINTED)
-        return super().dump(value, serializer_id, role, subject)
+        try:
+            return super().dump(value, serializer_id, role, subject)
+        except InvalidArgument as error:
+            if role is Role.RESULT and not self._shape.holds(value):  # A decorator may have changed it, for example.
+                error.args = (f"{error}. Correct the hint, or {OPT_OUT}",)
+            raise
 
     def load(self, data: object, notes: Notes | None = None, role: Role = Role.ARGUMENT, unset: Any = None) -> Any:
         if data is None and (self._takes_none or role is Role.RESULT):

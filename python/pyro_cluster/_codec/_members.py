@@ -8,8 +8,7 @@ import functools
 import inspect
 import types
 import typing
-from annotationlib import Format, get_annotations
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from inspect import Parameter
 from typing import Any
 
@@ -18,12 +17,12 @@ from . import _pydantic
 from ._forwarding import VARIABLE, ForwardingSignature, expanded, takes_args, warn_once
 from ._parameters import Method, Parameters, is_decorated, parameters_of_wrapper
 from ._places import NO_HINT, builtin_shape
-from ._shapes._generics import bindings_by_base, substitute, type_parameters
 from ._shapes._leaves import is_leaf_of
 from ._shapes._markers import is_marker
 from ._shapes._plain import SCALARS
 from ._shapes._unions import leaves_of_union
-from ._signature import Signature
+from ._signature import Signature, Unservable
+from ._source_hints import hints_of
 from ._typing import OPT_OUT, Typing
 
 _PROPERTY = Parameter("property", Parameter.POSITIONAL_ONLY)  # A property's name is sent as the first argument.
@@ -37,49 +36,58 @@ def signatures_of(
     cls: type, methods: Mapping[str, Any], properties: Mapping[str, Any], mode: Typing
 ) -> dict[tuple[str, str], Signature]:
     """Return the signatures, keyed by the request's method and the name of the method or property."""
-    remedy = f". Or {OPT_OUT}" if mode is Typing.IMPLICIT else ""
-    found = {}
+    found: dict[tuple[str, str], Signature] = {}
     for name in *methods, *properties:
+        keys = [(name, name)] if name in methods else [("__getattr__", name), ("__setattr__", name)]
         try:
-            if name in methods:
-                found[name, name] = _method_signature(cls, name, mode)
-                continue
-            hint, assigned = _describe_property(cls, name)
-            yields = _is_generator(getattr(properties[name], "fget", None))
-            getter = Method([_PROPERTY], {"return": hint}, is_generator=yields)
-            found["__getattr__", name] = Signature(name, getter, mode, getattr)
-            found["__setattr__", name] = Signature(
-                name, Method([_PROPERTY, _VALUE], {"value": assigned}), mode, setattr
-            )
-        except NameError as error:
-            message = f"{cls.__qualname__}.{name}: its type hints must exist at run time: {error}{remedy}"
-            raise NameError(message) from None
-        except (TypeError, ValueError, SyntaxError, AttributeError) as error:
-            raise TypeError(f"{cls.__qualname__}.{name}: {error}{remedy}") from None
+            made = [_method_signature(cls, name, mode)] if name in methods else _property_signatures(cls, name, mode)
+        except (NameError, TypeError, ValueError) as error:
+            refusal = _refusal(cls, name, error, mode)
+            # Factories and properties such as a logger are rarely meant for callers, so only their use is refused.
+            is_class_method = isinstance(inspect.getattr_static(cls, name, None), classmethod | staticmethod)
+            if mode is Typing.STRICT or (name in methods and not is_class_method):
+                raise refusal from None
+            made = [Unservable(name, str(refusal))] * len(keys)
+        found |= dict(zip(keys, made, strict=True))
     return found
+
+
+def _refusal(cls: type, name: str, error: Exception, mode: Typing) -> Exception:
+    remedy = f". Or begin its name with an underscore if it is not for callers, or {OPT_OUT}"
+    suffix = remedy if mode is Typing.IMPLICIT else ""
+    if isinstance(error, NameError):
+        return NameError(f"{cls.__qualname__}.{name}: its type hints must exist at run time: {error}{suffix}")
+    return TypeError(f"{cls.__qualname__}.{name}: {error}{suffix}")
+
+
+def _property_signatures(cls: type, name: str, mode: Typing) -> list[Signature]:
+    hint, assigned = _describe_property(cls, name)
+    yields = _is_generator(getattr(getattr(cls, name), "fget", None))
+    getter = Method([_PROPERTY], {"return": hint}, is_generator=yields)
+    setter = Method([_PROPERTY, _VALUE], {"value": assigned})
+    return [Signature(name, getter, mode, getattr), Signature(name, setter, mode, setattr)]
 
 
 def scalar_parameters(cls: type, name: str) -> Parameters:
     """Return the parameters of a method with only those hints by which the gateway's texts are converted.
 
-    This is for a class under ``@pc.typed(False)``, whose other hints may be anything, or may not exist at run time.
+    This is for a class under ``@pc.typed(False)``, whose other hints may be anything.
     """
-    parameters, hints = _describe_method(cls, name, cls, _scalar_hints)
+    parameters, all_hints = _describe_method(cls, name, cls)
+    hints = {key: scalar for key, hint in all_hints.items() if key != "return" and (scalar := _as_scalar(hint))}
     named = {each.name for each in parameters}
-    forwarded = [Parameter(key, Parameter.KEYWORD_ONLY) for key in hints.keys() - named - {"return"}]
+    forwarded = [Parameter(key, Parameter.KEYWORD_ONLY) for key in hints.keys() - named]
     takes_kwargs = any(each.kind is Parameter.VAR_KEYWORD for each in parameters)
     return Parameters(Method([*parameters, *(forwarded if takes_kwargs else ())], hints), Typing.STRICT)
 
 
-def _scalar_hints(cls: type, owner: type, function: Any) -> dict[str, Any]:
-    found = {}
-    for name, hint in get_annotations(function, format=Format.FORWARDREF).items():
-        holder = types.SimpleNamespace(__annotations__={name: hint})
-        with contextlib.suppress(Exception):  # An annotation may be any expression.
-            hint = typing.get_type_hints(holder, getattr(inspect.unwrap(function), "__globals__", {}))[name]
-            if (shape := builtin_shape(hint)) and all(is_leaf_of(each, *SCALARS) for each in leaves_of_union(shape)):
-                found[name] = hint
-    return found
+def _as_scalar(hint: Any) -> Any:
+    """Return a hint without its marks if it names only built-in scalars, and otherwise None."""
+    with contextlib.suppress(Exception):  # An annotation may be any object.
+        bare = typing.get_type_hints(types.SimpleNamespace(__annotations__={"hint": hint}))["hint"]
+        if (shape := builtin_shape(bare)) and all(is_leaf_of(each, *SCALARS) for each in leaves_of_union(shape)):
+            return bare
+    return None
 
 
 def _method_signature(cls: type, name: str, mode: Typing) -> Signature:
@@ -103,7 +111,7 @@ def _method_signature(cls: type, name: str, mode: Typing) -> Signature:
 
 def _method_of(cls: type, name: str, owner: type) -> Method:
     function = getattr(owner, name)
-    parameters, hints = _describe_method(cls, name, owner, _hints)
+    parameters, hints = _describe_method(cls, name, owner)
     applies_markers_itself = _pydantic.validates_calls(function)
     markers = {each.name: each.default for each in parameters if is_marker(each.default) and not applies_markers_itself}
     is_oneway = getattr(function, "_pyroOneway", False)
@@ -127,10 +135,7 @@ def _overridden(cls: type, name: str, owner: type) -> Method | None:
     defining = [base for base in bases if name in vars(base) and callable(getattr(base, name))]
     if len(defining) < 2:
         return None
-    try:
-        method = _method_of(cls, name, defining[1])
-    except NameError, TypeError, ValueError:  # The base is a library's, whose hints need not exist at run time.
-        return None
+    method = _method_of(cls, name, defining[1])
     if _forwards(method) and (base := _overridden(cls, name, defining[1])):
         return expanded(method, base)
     return method
@@ -149,10 +154,10 @@ def _describe_property(cls: type, name: str) -> tuple[Any, Any]:
     for base in cls.__mro__:
         member = vars(base).get(name)
         getter = member.func if isinstance(member, functools.cached_property) else getattr(member, "fget", None)
-        if getter and "return" in (hints := _hints(cls, base, getter)):
+        if getter and "return" in (hints := hints_of(cls, base, getter)):
             read.append(hints["return"])
         if setter := getattr(member, "fset", None):
-            assigned += [hint for key, hint in _hints(cls, base, setter).items() if key != "return"][-1:]
+            assigned += [hint for key, hint in hints_of(cls, base, setter).items() if key != "return"][-1:]
         if read:
             break
     return [*read, NO_HINT][0], [*assigned, *read, NO_HINT][0]
@@ -176,9 +181,7 @@ def _variable_names(function: Any) -> set[str]:
     return {name for name, each in signature_of(function).parameters.items() if each.kind in VARIABLE}
 
 
-def _describe_method(
-    cls: type, name: str, owner: type, read_hints: Callable[[type, type, Any], dict[str, Any]]
-) -> tuple[list[Parameter], dict[str, Any]]:
+def _describe_method(cls: type, name: str, owner: type) -> tuple[list[Parameter], dict[str, Any]]:
     """Return the parameters and hints of a method of ``owner``, which is the class or one of its bases.
 
     An override inherits missing hints from its bases, such as a Protocol.
@@ -194,19 +197,10 @@ def _describe_method(
     hints: dict[str, Any] = {}
     for base in cls.__mro__[cls.__mro__.index(owner) :]:
         if name in vars(base) and callable(version := getattr(base, name)):
-            own = read_hints(cls, base, version)
+            own = hints_of(cls, base, version)
             renamed = _renames(version, method) if own else {}
             unrelated = _variable_names(method) ^ _variable_names(version) if own else set()  # as args and *args
             hints = {renamed.get(key, key): hint for key, hint in own.items() if key not in unrelated} | hints
             if "return" in hints and all(parameter.name in hints for parameter in parameters):
                 break
     return parameters, hints
-
-
-def _hints(cls: type, owner: type, function: Any) -> dict[str, Any]:
-    """Return the hints of a function of a base, with the type arguments that the class has given that base."""
-    nested = {name: each for base in cls.__mro__[::-1] for name, each in vars(base).items() if isinstance(each, type)}
-    names = nested | type_parameters(owner, inspect.unwrap(function))
-    bound = bindings_by_base(cls).get(owner, {})
-    hints = typing.get_type_hints(function, localns=names, include_extras=True)
-    return {name: substitute(hint, bound) for name, hint in hints.items()}

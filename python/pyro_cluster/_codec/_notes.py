@@ -42,6 +42,7 @@ class Notes:
         "has_texts",
         "is_as_parsed",
         "is_from_package",
+        "lacks_tuples",
         "may_have_instances",
     )
 
@@ -56,6 +57,8 @@ class Notes:
         """Whether the sender is a client of this package, which also reads the result."""
         self.has_texts = False
         """Whether the sender may have written bytes, keys or floats as text."""
+        self.lacks_tuples = False
+        """Whether a list may stand for a tuple or a set, as in JSON or from Go."""
         self.is_as_parsed = False
         """Whether the data still has the serializer's own forms, such as a dict for bytes."""
         self.may_have_instances = False

@@ -19,6 +19,7 @@ from ._hints import Hint
 from ._implicit import Reader, implicit_hint
 from ._places import NO_HINT
 from ._shapes._plain import SCALARS
+from ._source_hints import Unresolved
 from ._typing import OPT_OUT, Typing
 
 _POSITIONAL = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
@@ -49,9 +50,12 @@ def make_hint(
     marker: object = None,
     reader: Reader = Reader.PACKAGE,
     takes_none: bool = False,
+    is_guessed: bool = False,
 ) -> Hint:
+    if isinstance(hint, Unresolved):
+        raise hint.error
     if typing is Typing.IMPLICIT:
-        return implicit_hint(hint, name, marker, reader, takes_none)
+        return implicit_hint(hint, name, marker, reader, takes_none, is_guessed)
     return Hint(Any if hint is NO_HINT else hint, name, marker, for_http=reader is Reader.HTTP)
 
 
@@ -63,11 +67,14 @@ class Pairing(NamedTuple):
 
 
 class Unsendable(Hint):
-    """The unsupported hint of a parameter that a decorator may supply. It refuses an argument of the caller's."""
+    """The unsupported hint of a parameter that a decorator may supply, or that is optional.
 
-    def __init__(self, message: str) -> None:
+    It refuses an argument of the caller's.
+    """
+
+    def __init__(self, message: str, takes_none: bool = False) -> None:
         super().__init__(Any, "argument")
-        self._message = message
+        self._message, self._takes_none = message, takes_none
 
     def describes(self, value: object) -> bool:
         return False
@@ -75,7 +82,15 @@ class Unsendable(Hint):
     def fits(self, data: object) -> bool:
         return False
 
-    def load(self, *args: Any, **options: Any) -> Any:
+    def dump(self, value: object, *args: Any, **options: Any) -> Any:
+        try:
+            return super().dump(value, *args, **options)
+        except InvalidArgument:
+            raise InvalidArgument(self._message) from None
+
+    def load(self, data: object, *args: Any, **options: Any) -> Any:
+        if data is None and self._takes_none:
+            return None
         raise InvalidArgument(self._message)
 
 
@@ -105,14 +120,22 @@ class Parameters:
     def _hint(self, parameter: Parameter) -> Hint:
         method, name = self._method, parameter.name
         hint, marker = method.hints.get(name, NO_HINT), method.markers.get(name)
+        takes_none, is_guessed = parameter.default is None, self.is_decorated or name in method.inherited
         try:
-            return make_hint(self._typing, hint, name, marker, takes_none=parameter.default is None)
+            return make_hint(self._typing, hint, name, marker, takes_none=takes_none, is_guessed=is_guessed)
         except (TypeError, NameError) as error:
             if name in method.inherited:  # The override makes this argument from one of the caller's.
                 return self._unhinted
-            if not self.is_decorated or isinstance(error, NameError):
+            if self._typing is Typing.STRICT:
+                if not self.is_decorated or isinstance(error, NameError):
+                    raise
+                return Unsendable(str(error))
+            if not self.is_decorated and parameter.default is Parameter.empty:
                 raise
-            return Unsendable(str(error) if self._typing is Typing.STRICT else f"{error}. Or {OPT_OUT}")
+            reason = (
+                f"{name} has a hint that does not exist at run time: {error}" if type(error) is NameError else error
+            )
+            return Unsendable(f"{reason}. Or {OPT_OUT}", takes_none and not self.is_decorated)
 
     def pass_as_they_are(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> bool:
         """Report whether received arguments need neither a conversion nor a check."""
@@ -132,10 +155,10 @@ class Parameters:
         return not self.marked and all(kind in hint.passing for kind, hint in pairs)
 
     def with_empty_texts(self, count: int, kwargs: Mapping[str, Any], names: abc.Iterable[str]) -> Mapping[str, Any]:
-        """Add an empty text for each of the named parameters that is hinted ``str``, and has no argument yet."""
+        """Add an empty text for each of the named parameters that takes it, and has no argument yet."""
         given = {*self._positional[:count], *kwargs}
         empty = [name for name in names if name in self._named and name not in given]
-        return {**kwargs, **{name: "" for name in empty if self._named[name].takes_text()}}
+        return {**kwargs, **{name: "" for name in empty if self._named[name].takes_empty_text()}}
 
     def hints(self, count: int, names: abc.Iterable[str], supplied: int = 0) -> list[Hint]:
         """Return the hints of ``count`` positional arguments, followed by those of the keyword arguments ``names``.

@@ -13,6 +13,7 @@ import json
 import numbers
 import os
 import typing
+from annotationlib import ForwardRef
 from collections import abc
 from collections.abc import Iterable
 from inspect import Parameter
@@ -21,6 +22,7 @@ from typing import Any, get_args, get_origin
 from Pyro5.core import URI
 
 from . import _pydantic
+from ._notes import Notes
 from ._serpent import restore_bytes
 from ._shapes._containers import ARRAYS, Entries, Items, Row
 from ._shapes._leaves import Choice, Leaf, is_leaf_of, spells_a_float
@@ -34,7 +36,7 @@ NO_HINT: Any = Parameter.empty
 
 # These do not say which class to make, so they count as no hint.
 _VAGUE = (
-    *(NO_HINT, any, abc.Hashable, abc.Sized, os.PathLike),
+    *(NO_HINT, any, abc.Buffer, abc.Hashable, abc.Sized, os.PathLike),
     *(numbers.Number, numbers.Real, numbers.Integral),
     *(typing.SupportsInt, typing.SupportsFloat, typing.SupportsIndex),
 )
@@ -67,7 +69,9 @@ def builtin_shape(hint: Any) -> Shape | None:
 class _Resolver(Resolver):
     def resolve(self, hint: Any, within_pydantic: bool) -> Shape:
         origin = get_origin(hint) or hint
-        if origin in _VAGUE or (isinstance(hint, typing.TypeVar) and not (hint.__bound__ or hint.__constraints__)):
+        is_open_variable = isinstance(hint, typing.TypeVar) and not (hint.__bound__ or hint.__constraints__)
+        # A forward reference remains only where an alias refers to itself, as in ``Json = int | list["Json"]``.
+        if origin in _VAGUE or is_open_variable or isinstance(hint, ForwardRef):
             return Unhinted()
         if isinstance(hint, typing.TypeVar) and hint.__constraints__:
             hint = typing.Union[hint.__constraints__]  # noqa: UP007
@@ -172,6 +176,10 @@ class Place:
         return any(map(_is_made, self._below))
 
     @functools.cached_property
+    def _makes_tuples_below(self) -> bool:
+        return any(map(_is_tuple, self._below))
+
+    @functools.cached_property
     def _reads_parts(self) -> bool:
         has_keys = any(isinstance(each, Entries) and each.key.wire != (str,) for each in (*self.shapes, *self._below))
         return has_keys or any(is_leaf_of(each, float, *BYTES) for each in self._below)
@@ -181,38 +189,36 @@ class Place:
         """Whether restore() may change data that comes from this package in its default encoding."""
         return any(map(_is_made, self.shapes)) or self._makes_parts
 
-    def restore(self, data: Any, has_texts: bool) -> Any:
-        """Undo what a serializer has done to a value of the hinted type, and return other data as it is.
+    @functools.cached_property
+    def makes_tuples(self) -> bool:
+        return any(map(_is_tuple, self.shapes)) or self._makes_tuples_below
 
-        ``has_texts`` says that the data may have text in place of bytes, of a key, or of a float such as NaN.
-        """
+    def restore(self, data: Any, notes: Notes) -> Any:
+        """Undo what a serializer has done to a value of the hinted type, and return other data as it is."""
         kind = type(data)
         if kind is str:
-            is_number = has_texts and float in self._wire and self._wire.isdisjoint((str, object))
+            is_number = notes.has_texts and float in self._wire and self._wire.isdisjoint((str, object))
             return float(data) if is_number and spells_a_float(data) else data
-        if self.takes_any:
+        if self.takes_any or not (kind is dict or kind in ARRAYS):
             return data
-        looks_within = self._makes_parts or (has_texts and self._reads_parts)
+        looks_within = (
+            self._makes_parts
+            or (notes.lacks_tuples and self._makes_tuples_below)
+            or (notes.has_texts and self._reads_parts)
+        )
         if kind is dict:
-            return self._restore_dict(data, has_texts, looks_within)
-        if kind not in ARRAYS or not self.sequences:
-            return data
-        if looks_within and (has_texts or not self._has_finished_items(data)):
+            return self._restore_dict(data, notes, looks_within)
+        if looks_within and self.sequences:
             with contextlib.suppress(TypeError):  # An item of a set has become unhashable.
-                data = kind([self.item_at(at).restore(item, has_texts) for at, item in enumerate(data)])
-        return self._as_hinted_sequence(data)
+                data = kind([self.item_at(at).restore(item, notes) for at, item in enumerate(data)])
+        return self._as_hinted_sequence(data, notes)
 
-    def _has_finished_items(self, items: Any) -> bool:
-        """Report whether a list of flat tuples or sets is as hinted already. This loop runs in C."""
-        is_flat = not self._positions and not self.item._makes_parts
-        return is_flat and set(map(type, items)).issubset(self.item._sequence_classes)
-
-    def _restore_dict(self, data: dict[Any, Any], has_texts: bool, looks_within: bool) -> Any:
+    def _restore_dict(self, data: dict[Any, Any], notes: Notes, looks_within: bool) -> Any:
         if not self.dicts:
             return restore_bytes(data) if self.takes_bytes and len(data) == 2 else data
         if looks_within:
-            keys = [self.key.restore_key(key) for key in data] if has_texts else data
-            items = [self.entry_at(key).restore(item, has_texts) for key, item in data.items()]
+            keys = [self.key.restore_key(key) for key in data] if notes.has_texts else data
+            items = [self.entry_at(key).restore(item, notes) for key, item in data.items()]
             data = dict(zip(keys if len(set(keys)) == len(data) else data, items, strict=True))
         first = self.dicts[0]
         return first.make(data) if _is_made(first) and isinstance(first, Entries) else data
@@ -227,14 +233,20 @@ class Place:
                 return value
         return key
 
-    def _as_hinted_sequence(self, data: Any) -> Any:
-        """Every serializer has lists, so only a list can stand for another sequence. Serpent also lacks two sets."""
+    def _as_hinted_sequence(self, data: Any, notes: Notes) -> Any:
+        """Convert a sequence that may stand for the hinted one. Any other arrives as it was sent.
+
+        Serpent writes an empty set as a tuple, and a frozenset as a set. ``@pc.typed`` sends a set or a deque as a list.
+        """
         if not self._sequence_classes or isinstance(data, self._sequence_classes):
             return data
-        cls = self._sequence_classes[0]
-        if type(data) is list or (type(data) is tuple and not data) or (type(data) is set and cls is frozenset):
+        cls, kind = self._sequence_classes[0], type(data)
+        is_lost_by_serpent = (kind is tuple and not data) or (kind is set and cls is frozenset)
+        if is_lost_by_serpent or (kind is list and (notes.lacks_tuples or cls is not tuple)):
             with contextlib.suppress(TypeError):  # An item of a set is unhashable.
-                return cls(data)
+                made = cls(data)
+                was_a_list = len(made) != len(data) and not notes.lacks_tuples
+                return data if was_a_list else made
         return data
 
     @functools.cached_property
@@ -244,9 +256,13 @@ class Place:
         return () if list in classes else classes
 
 
+def _is_tuple(shape: Shape) -> bool:
+    return isinstance(shape, Row) or (isinstance(shape, Items) and shape.make is tuple)
+
+
 def _is_made(shape: Shape) -> bool:
-    """Report whether a shape is that of a container which some serializer delivers as a list or a dict."""
-    return isinstance(shape, Row) or (isinstance(shape, Items | Entries) and shape.make not in (list, dict))
+    """Report whether a shape is that of a container which even this package may deliver as another one."""
+    return isinstance(shape, Items | Entries) and shape.make not in (list, tuple, dict)
 
 
 UNHINTED = Place(())

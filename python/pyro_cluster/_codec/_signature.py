@@ -12,9 +12,8 @@ from Pyro5.callcontext import current_context
 from .._errors import InvalidArgument
 from . import _annotations
 from ._arguments import Arguments, encode_unset, split
-from ._hints import Hint
 from ._implicit import Reader
-from ._notes import Noted, Notes
+from ._notes import Notes
 from ._packed import BUILTIN, Kinds, are_scalars, kinds_in
 from ._parameters import Method, Parameters, make_hint, names_own_arguments, watching
 from ._places import NO_HINT
@@ -35,7 +34,9 @@ class Signature:
         self._name, self._method, self._typing, self._accessor = name, method, typing, accessor
         self._subject = f"{name}() argument "
         self._parameters = Parameters(method, typing)
-        self._sends_scalars_as_they_are = all(
+        # The server could not report a wrong argument of a one-way call.
+        self._checks_at_sender = typing is Typing.IMPLICIT and method.is_oneway and not method.is_decorated
+        self._sends_scalars_as_they_are = not self._checks_at_sender and all(
             hint.sends_scalars_as_they_are for hint in self._parameters.by_name.values()
         )
         self._has_only_builtin_hints = all(hint.travels_by_pyros_rules for hint in self._parameters.by_name.values())
@@ -43,7 +44,7 @@ class Signature:
         self._result = self._result_for(Reader.PACKAGE)
         self._returns_scalars_as_they_are = self._result.whole.sends_scalars_as_they_are
 
-        self.typing_of_result = Typing.OFF if self._result.whole.travels_by_pyros_rules else typing
+        self.typing_of_result = Typing.BUILTIN if self._result.whole.travels_by_pyros_rules else typing
         """How a client decodes the reply."""
 
     @property
@@ -94,24 +95,20 @@ class Signature:
         for place, (value, hint) in enumerate(zip((*args, *kwargs.values()), hints, strict=True)):
             packed = may_pack and hint.pack(value)
             dumped.append(packed or hint.dump(value, serializer_id, Role.ARGUMENT, subject=self._subject))
+            if self._checks_at_sender and not hint.reads_back:
+                hint.load(dumped[-1])
             if found := hint.unset_fields(value):
                 unset[place] = found
         if unset:
             annotations[_annotations.UNSET_FIELDS] = encode_unset(unset, len(args), list(kwargs))
         return split(dumped, kwargs)
 
-    def load_result(self, data: object, serializer_id: int) -> Any:
-        return self._read(self._result.whole, data, serializer_id)
-
-    def load_item(self, data: object, serializer_id: int) -> Any:
-        return self._read(self._result.item, data, serializer_id)
-
-    def _read(self, hint: Hint, data: object, serializer_id: int) -> Any:
-        if serializer_id == JSON and hint.travels_by_pyros_rules:
-            notes = Notes()
-            notes.has_texts = True
-            data = Noted(data, notes)
+    def load_result(self, data: object) -> Any:
+        hint = self._result.whole
         return data if type(data) in hint.passing else hint.read(data, UNREADABLE_RESULT, Role.RESULT)
+
+    def load_item(self, data: object) -> Any:
+        return self._result.item.read(data, UNREADABLE_RESULT, Role.RESULT)
 
     def check_instances(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> None:
         """Raise SerializeError if a caller has sent an instance for a parameter whose hint names no class."""
@@ -176,6 +173,21 @@ class Signature:
             return watched(*args, **kwargs)
         omitted = {name: default() for name, default in defaults.items() if parameters.lacks(name, pairing)}
         return member(*args, **kwargs, **omitted)
+
+
+class Unservable(Signature):
+    """The signature of a member whose hints cannot be served. The server refuses each use of it."""
+
+    takes_all_plain_data = False
+
+    def __init__(self, name: str, message: str) -> None:
+        super().__init__(name, Method([], {}), Typing.IMPLICIT)
+        self._message = message
+
+    def serve(
+        self, args: Sequence[Any], kwargs: Mapping[str, Any], notes: Notes | None, is_intercepted: bool, obj: object
+    ) -> Any:
+        raise TypeError(self._message)
 
 
 def convert_texts(name: str, parameters: Parameters, count: int, kwargs: Mapping[str, Any], notes: Notes) -> Any:

@@ -15,3 +15,5 @@ class Typing(enum.IntEnum):
     """``@pc.typed``. Every value travels in its wire form, and is checked."""
     IMPLICIT = 2
     """No decorator. A value travels by Pyro's rules if it then arrives equal, and otherwise as its hint says."""
+    BUILTIN = 3
+    """Like IMPLICIT, for a result whose hint names only built-in types. It is decoded by Pyro's rules first."""

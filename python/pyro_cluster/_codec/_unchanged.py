@@ -194,7 +194,7 @@ class Sender:
 
     def _arrives_equal(self, value: object) -> bool:
         """Try a value out, since Pyro knows a few classes, and each serializer some more."""
-        if not isinstance(value, FLAT) and type(value).__module__ not in ("builtins", "Pyro5.core"):
+        if not isinstance(value, FLAT) and type(value).__module__ not in ("builtins", "numpy", "Pyro5.core"):
             return False
         serializer = serializers.serializers_by_id[self.serializer_id]
         with contextlib.suppress(Exception):  # Serializers raise all kinds.

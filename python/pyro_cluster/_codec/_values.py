@@ -104,6 +104,11 @@ def load(serializer: Serializer, payload: bytes, context: str, typed: Typing = T
 
     If ``typed``, the result is for Hint.read().
     """
+    if typed is Typing.BUILTIN:
+        notes = Notes()
+        notes.has_texts, notes.lacks_tuples = serializer.serializer_id == JSON, serializer.serializer_id != MARSHAL
+        value = load(serializer, payload, context, offsets=offsets)
+        return value if value is None else Noted(value, notes)
     try:
         if typed:
             notes = Notes()

@@ -95,3 +95,16 @@ def test_name_servers_keep_the_class(client, shared_cluster):
         for uri in stock, f"PYRO:Pyro.NameServer@{shared_cluster.address.split(',')[0]}":
             with pytest.raises(pc.NamingError, match="unknown name"):
                 client.proxy(uri).lookup("nobody-has-this-name")
+
+
+@pytest.mark.parametrize(
+    "text", ["the agent a1 is not here", "there is no agent a1", "the host site.a has no lease now: try again"]
+)
+def test_the_host_of_an_agent_keeps_the_class(client, text):
+    @Pyro5.api.expose
+    class Host:
+        def call(self):
+            raise pc.NamingError(text)
+
+    with stock_server(Host(), "site.a") as uri, pytest.raises(pc.NamingError):
+        client.proxy(uri).call()

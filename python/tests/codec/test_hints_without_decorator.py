@@ -139,7 +139,10 @@ def test_what_arrived_equal_still_does(client, serve, cls, replicated):
     assert kept_values.changed(client.proxy(serve(kept_values.Kept(), replicated=replicated), cls)) == []
 
 
-@pytest.mark.parametrize(("hint", "value"), [(bool, 1), (float, 1), (int, 1.0), (list[float], [1]), (list[int], (1,))])
+@pytest.mark.parametrize(
+    ("hint", "value"),
+    [(bool, 1), (float, 1), (int, 1.0), (list[float], [1]), (list[int], (1,)), (tuple, [1]), (list[tuple[int]], [[1]])],
+)
 def test_a_built_in_value_keeps_its_type(client, hint, value):
     with hinted(client, hint) as (proxy, slot):
         proxy.take(value)
@@ -274,7 +277,12 @@ def test_the_gateway_gets_no_secret_of_an_unhinted_model(serve, get):
         def latest(self):
             return [Login(password="hunter2")]
 
-    assert get(serve(Logins()), "latest") == (200, [{"password": "**********"}])
+        def bare(self):
+            return {"password": pydantic.SecretStr("hunter2")}
+
+    name = serve(Logins())
+    assert get(name, "latest") == (200, [{"password": "**********"}])
+    assert "hunter2" not in str(get(name, "bare"))
 
 
 def test_the_result_of_a_one_way_call_undoes_nothing():
@@ -335,6 +343,70 @@ def test_a_hint_that_cannot_be_served_names_the_opt_out(client, hint):
         client.proxy(daemon.uri, subclass).take(1)
 
 
+def test_only_the_use_of_an_unservable_factory_property_or_option_is_refused(client):
+    class Service:
+        @classmethod
+        def from_environment(cls) -> typing.Self: ...
+
+        @property
+        def link(self) -> socket.socket: ...
+
+        def double(self, price: Decimal, link: socket.socket | None = None, hook: Missing = None) -> Decimal:  # noqa: F821
+            return price * 2
+
+    with lone_server(Service()) as daemon:
+        proxy = client.proxy(daemon.uri, Service)
+        assert proxy.double(Decimal(2)) == proxy.double(Decimal(2), None, None) == 4
+        for use in (
+            proxy.from_environment,
+            lambda: proxy.link,
+            lambda: proxy.double(2, 1),
+            lambda: proxy.double(2, hook=1),
+        ):
+            pytest.raises(TypeError, use).match(OPT_OUT)
+
+
+@pytest.mark.parametrize("decorate", [lambda cls: cls, pc.typed])
+def test_a_member_may_have_the_name_of_a_type(client, decorate):
+    @decorate
+    class Prices:
+        type Price = Decimal
+
+        def list(self, names: list[str]) -> list[Price]:
+            return [Decimal(len(name)) for name in names]
+
+        @property
+        def dict(self) -> dict[str, Price]:
+            return {"tea": Decimal(3)}
+
+    with lone_server(Prices()) as daemon:
+        proxy = client.proxy(daemon.uri, Prices)
+        assert (proxy.list(["tea"]), proxy.dict) == ([3], {"tea": 3})
+
+
+def test_the_sender_refuses_a_wrong_argument_of_a_one_way_call(client):
+    class Audit:
+        @Pyro5.api.oneway
+        def note(self, at: dt.datetime): ...
+
+    with lone_server(Audit()) as daemon:
+        pytest.raises(pc.InvalidArgument, client.proxy(daemon.uri, Audit).note, 1.5).match("at: ")
+
+
+def test_none_does_not_pass_for_a_field_that_has_been_renamed(client):
+    newer = dataclasses.make_dataclass("Coin", [("amount", int), ("cents", int | None, None)])
+    with lone_server(service_class(newer, [newer(5)])()) as daemon:
+        pytest.raises(pc.SerializeError, client.proxy(daemon.uri, service_class(Coin, [])).give).match("cents")
+
+
+def test_an_empty_field_that_breaks_a_constraint_gets_the_default(serve, get):
+    class Form:
+        def find(self, text: typing.Annotated[str, pydantic.Field(min_length=2)] | None = None):
+            return text
+
+    assert get(serve(Form()), "find?text=") == (200, None)
+
+
 def test_the_nearest_decorator_counts(client):
     @pc.typed(False)
     class Base:
@@ -371,8 +443,18 @@ def test_a_decorator_supplies_an_argument(client):
         def deposit(self, session, account: str, amount: Decimal) -> str:
             return repr([account, amount])
 
+        @with_session
+        def search(self, user: dict, query: str = "", tags: list[str] = ()) -> str:
+            return query
+
+        @with_session
+        def count(self, session: Missing, amount: Decimal) -> Decimal:  # noqa: F821
+            return amount + 1
+
     with lone_server(Bank()) as daemon:
+        assert client.proxy(daemon.uri, Bank).count(Decimal(1)) == 2
         for cls in Bank, None:
+            assert client.proxy(daemon.uri, cls).search("tea") == "tea"
             assert client.proxy(daemon.uri, cls).deposit("5", Decimal(5)) == "['5', Decimal('5')]"
 
 

@@ -277,3 +277,28 @@ def test_a_float_takes_the_text_of_a_number_that_is_not_finite(service, text):
 )
 def test_no_other_text_is_a_float(service, hint, text):
     pytest.raises(pc.InvalidArgument, service.argument, hint, text, False)
+
+
+@dataclass
+class Tagged:
+    tags: list[int]
+    direction: tuple[float, float]
+
+    def __post_init__(self):
+        length = math.hypot(*self.direction)
+        self.tags, self.direction = list(set(self.tags)), tuple(each / length for each in self.direction)
+
+
+@dataclass
+class Reversed:
+    steps: list[str]
+
+    def __post_init__(self):
+        self.steps = self.steps[::-1]
+
+
+def test_the_order_of_a_set_and_rounding_are_no_change(service):
+    sent = Tagged([7, 15], (1, 1))
+    assert Tagged(sent.tags, sent.direction).tags != sent.tags
+    assert sorted(service.argument(Tagged, sent).tags) == [7, 15]
+    pytest.raises(pc.InvalidArgument, service.argument, Reversed, Reversed(list("abcdefghijklmnop"))).match(CHANGED)

@@ -34,6 +34,7 @@ class Pair(typing.NamedTuple):
 
 
 type Json = int | str | list[Json] | dict[str, Json]
+OldJson = int | str | list["OldJson"] | dict[str, "OldJson"]
 
 KEPT = [
     (NO_HINT, {"a": [(1, b"b"), {2}], 3: None, (1, 2): 1.5}),
@@ -60,6 +61,8 @@ KEPT = [
     (list[int] | tuple[int, ...], (1,)),
     (list[set[str]], [{"a"}]),
     (tuple[int], (1, 2, 3)),
+    (set[str], ["b", "a", "b"]),
+    (OldJson, {"a": [1, (2,)]}),
     (dict, [1]),
     (dict[str, int], {1: 0.5}),
     (dict[int, str], {"1": "a"}),

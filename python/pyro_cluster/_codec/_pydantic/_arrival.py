@@ -8,6 +8,7 @@ import dataclasses
 import datetime
 import enum
 import json
+import math
 import sys
 from collections import abc
 from collections.abc import Callable, Iterator
@@ -23,6 +24,8 @@ from ._cutting import fields_as_dict
 from ._model_field import ModelField
 from ._models import Model, Root
 from ._serializing import plain_of_pydantic
+
+_ROUNDING = 4  # units in the last place by which repeatable code, such as normalizing a vector, may move a float
 
 
 def may_arrive_as_another_class(shape: Shape, data: object) -> bool:
@@ -97,6 +100,8 @@ class _Comparison:
             return []
         if type(sent) in SCALARS and type(sent) is type(arrived) and sent == arrived and not shape.has_models:
             return []
+        if type(sent) is type(arrived) is float and abs(sent - arrived) <= _ROUNDING * math.ulp(sent) < math.inf:
+            return []
         sent = self._as_sent(shape, sent)
         has_validator = shape.runs_code and not isinstance(unwrapped(shape), Model)
         if before is _Before.HOOK and (has_validator or not shape.holds(sent)):
@@ -117,6 +122,8 @@ class _Comparison:
             for (step, part, sent_part), arrived_part in pairs
             for path in self.paths(part, sent_part, arrived_part, before)
         ]
+        if paths and isinstance(shape, Items) and _has_order_of_set(sent, arrived):
+            return []
         # To look for another order takes long, so that is done only if something seems changed.
         if paths and before is _Before.NOTHING and isinstance(shape, Items):
             items = [self._as_sent(unwrapped(shape.item), item) for item in sent]
@@ -158,6 +165,13 @@ class _Comparison:
             return True
         cannot_be_known = first is sent and not shape.holds(sent)
         return cannot_be_known or not _is_same(first, self._converted(shape, sent))  # A default or a salt may vary.
+
+
+def _has_order_of_set(sent: Any, arrived: Any) -> bool:
+    """Report whether ``list(set(items))`` has shuffled the items, whose order then means nothing."""
+    with contextlib.suppress(TypeError):
+        return len(arrived) == len(sent) and list(arrived) == list(set(sent))
+    return False
 
 
 def detached(data: Any) -> Any:

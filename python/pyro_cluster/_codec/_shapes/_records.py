@@ -255,6 +255,10 @@ class Record(Shape):
         if self.tag and data.get(self.tag[0], self.tag[1]) != self.tag[1]:
             raise Mismatch("Invalid value", f".{self.tag[0]}", f"Invalid value {data[self.tag[0]]!r:.80}")
 
+        if reading.is_lenient and not self.usual_keys.issuperset(data):
+            # A newer class may keep a renamed field as None, which must not pass for its value.
+            reading = dataclasses.replace(reading, is_lenient=False)
+
         values, faults = {}, None
         for field in self.fields:
             item = data.get(field.key, MISSING)
@@ -320,7 +324,8 @@ class Record(Shape):
         old, new = max(pairs, key=lambda pair: difflib.SequenceMatcher(None, pair[0], pair[1].key).ratio())
         return Renamed(
             f"this {self.cls.__name__} has the unknown field `{old}` and lacks `{new.key}`, as after a rename. "
-            f"To read the old name, {self._advice_for_rename(old, new)}: see docs/typed.md#renaming-a-field"
+            f"If it is one, {self._advice_for_rename(old, new)}. If not, declare `{old}` as an optional field too, "
+            "or stop sending it: see docs/typed.md#renaming-a-field"
         )
 
     def _advice_for_rename(self, old: str, new: Field) -> str:

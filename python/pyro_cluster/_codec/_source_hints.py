@@ -1,0 +1,59 @@
+"""Evaluates the annotations of a method one by one, so that a fault in one does not hide the others."""
+
+from __future__ import annotations
+
+import dataclasses
+import inspect
+import types
+import typing
+from annotationlib import Format, call_annotate_function, get_annotations
+from typing import Any
+
+from ._shapes._generics import bindings_by_base, substitute, type_parameters
+
+
+@dataclasses.dataclass(frozen=True)
+class Unresolved:
+    """Stands for a hint that cannot be evaluated, such as a name that is imported only for type checking."""
+
+    error: NameError | TypeError
+
+
+def hints_of(cls: type, owner: type, function: Any) -> dict[str, Any]:
+    """Return the hints of a function of a base, with the type arguments that the class has given that base."""
+    inner = inspect.unwrap(function)
+    nested = {name: each for base in cls.__mro__[::-1] for name, each in vars(base).items() if isinstance(each, type)}
+    names = nested | type_parameters(owner, inner)
+    bound = bindings_by_base(cls).get(owner, {})
+
+    hints = {}
+    for name, annotation in _annotations_of(function).items():
+        holder = types.SimpleNamespace(__annotations__={name: annotation})
+        try:
+            hint = typing.get_type_hints(holder, getattr(inner, "__globals__", {}), names, include_extras=True)[name]
+            hints[name] = substitute(hint, bound)
+        except NameError as error:
+            hints[name] = Unresolved(error)
+        except Exception as error:  # noqa: BLE001 - an annotation may be any expression, or prose
+            hints[name] = Unresolved(TypeError(f"{name} has an unsupported type hint: {error}"))
+    return hints
+
+
+def _annotations_of(function: Any) -> dict[str, Any]:
+    """Evaluate annotations without the methods of their class, as in ``def list(self) -> list[str]``.
+
+    Python defers an annotation until it is needed. By then the class's body has the method, which hides the type.
+    """
+    annotate: Any = getattr(function, "__annotate__", None)
+    variables = annotate.__code__.co_freevars if type(annotate) is types.FunctionType else ()
+    if "__classdict__" not in variables:
+        return get_annotations(function, format=Format.FORWARDREF)
+    cells = dict(zip(variables, annotate.__closure__, strict=True))
+    body = cells["__classdict__"].cell_contents
+    cells["__classdict__"] = types.CellType({key: each for key, each in body.items() if not _is_member(each)})
+    copy = types.FunctionType(annotate.__code__, annotate.__globals__, closure=tuple(cells.values()))
+    return dict(call_annotate_function(copy, Format.FORWARDREF, owner=function))
+
+
+def _is_member(value: object) -> bool:
+    return hasattr(type(value), "__get__") and not isinstance(value, type)
