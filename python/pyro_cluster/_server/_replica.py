@@ -69,11 +69,12 @@ class Replica:
         max_table_bytes: int = MAX_TABLE_BYTES,
         state_version: int = 0,
         tolerate: Iterable[type] = (),
+        converted: Mapping[type, str] = frozendict(),
     ) -> None:
         self._name = name
         self._runner, self._atomic = runner, atomic
         self._call_lock = threading.Lock()  # guards the next six
-        self.state = ReplicaState(name, initial, allow, max_table_bytes, state_version, tolerate)
+        self.state = ReplicaState(name, initial, allow, max_table_bytes, state_version, tolerate, converted)
         self._last_resync = 0  # the serial of the connection that last called set_state
         self.outbox = Outbox(name, lambda token, topic, delay: self.may_publish(token, topic, delay))
         self._reported_notes: list[str] = []

@@ -15,6 +15,8 @@ from .._client import _aio_cluster
 from .._client._cluster import Cluster
 from .._client._core import DEFAULT_TIMEOUT
 from .._client._shared_cluster import shared_cluster
+from .._codec._parameter_classes import parameter_classes
+from .._codec._typing import Typing
 from .._codec._wire import MAX_HANDSHAKE_BYTES
 from .._contract import announce, contract_of
 from .._interceptor import Interceptor, check_interceptors
@@ -303,8 +305,19 @@ class Server:
             _health.check_function(health)
         self._replica: Replica | None = None
         if replicated:
+            # Stored data: releases up to 0.10 converted no argument of a class without a decorator.
+            is_implicit = self._interface.typing is Typing.IMPLICIT
+            converted = parameter_classes(self._interface.signatures) if is_implicit else {}
             self._replica = Replica(
-                name, obj, self._runner, self._interface.atomic, allow, max_table_bytes, state_version, tolerate
+                name,
+                obj,
+                self._runner,
+                self._interface.atomic,
+                allow,
+                max_table_bytes,
+                state_version,
+                tolerate,
+                converted,
             )
         self._new_contract = new_contract_by_variable() or new_contract
         if not replicated:

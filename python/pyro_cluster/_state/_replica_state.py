@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 
 from ._checking._misuse import Misuse
 from ._storing._allowlist import Allowed
@@ -14,10 +14,17 @@ MAX_TABLE_BYTES = 256 << 20
 
 
 def new_codec(
-    initial: object, allow: Iterable[Allowed] = (), state_version: int = 0, tolerate: Iterable[type] = ()
+    initial: object,
+    allow: Iterable[Allowed] = (),
+    state_version: int = 0,
+    tolerate: Iterable[type] = (),
+    converted: Mapping[type, str] = frozendict(),
 ) -> StateCodec:
-    """Return a codec that also loads the states of other versions of the classes."""
-    return StateCodec(initial, allow, state_version, lambda codec: ClassUpgrader(codec, tolerate))
+    """Return a codec that also loads the states of other versions of the classes.
+
+    ``converted`` is the argument of ``OldStrings``.
+    """
+    return StateCodec(initial, allow, state_version, lambda codec: ClassUpgrader(codec, tolerate, converted))
 
 
 class ReplicaState(StoredObject):
@@ -31,6 +38,7 @@ class ReplicaState(StoredObject):
         max_table_bytes: int = MAX_TABLE_BYTES,
         state_version: int = 0,
         tolerate: Iterable[type] = (),
+        converted: Mapping[type, str] = frozendict(),
     ) -> None:
-        codec = new_codec(initial, allow, state_version, tolerate)
+        codec = new_codec(initial, allow, state_version, tolerate, converted)
         super().__init__(name, initial, codec, Misuse, max_table_bytes)

@@ -34,9 +34,9 @@ _Written = dict[Name, tuple[type, Definition]]
 class ClassUpgrader:
     """The ``Upgrader`` of one codec."""
 
-    def __init__(self, codec: StateCodec, tolerate: Iterable[type]) -> None:
+    def __init__(self, codec: StateCodec, tolerate: Iterable[type], converted: Mapping[type, str]) -> None:
         self._codec = codec
-        self._application = Application(codec, tolerate)
+        self._application = Application(codec, tolerate, converted)
         self._refusals = self._application.refusals
         self._round_trip = self._application.round_trip
         self._random = RandomDefaults()
@@ -114,6 +114,7 @@ class ClassUpgrader:
                 check_spelling(now, stored, loaded, unset)
 
     def check_loaded(self, obj: object, header: Mapping[str, Any], pickled: bytes, tables: TableNumbers | None) -> None:
+        self._application.old_strings.check(obj, self._codec.initial.local, tables.attached if tables else {})
         written = self._written_classes(header, pickled)
         classes = {name: cls for name, (cls, _) in written.items()}
         self._adopt(obj, classes, tables, self._excused(written))
