@@ -11,8 +11,9 @@ from .._shapes._fields import Resolve
 from .._shapes._generics import annotated, bindings_by_base, substitute
 from .._shapes._records import MISSING
 from ._defaults import Conversion
+from ._instances import config_of
 from ._model_field import ModelField
-from ._models import Model, Serialized, config_of
+from ._models import Model, Serialized
 from ._own_dumps import overrides_dump
 
 EARLY_VALIDATORS = frozenset({"BeforeValidator", "PlainValidator", "WrapValidator"})

@@ -18,6 +18,10 @@ def validates_calls(function: object) -> bool:
     return hasattr(function, "raw_function")
 
 
+def config_of(cls: Any) -> Any:
+    return getattr(cls, "model_config", None) or getattr(cls, "__pydantic_config__", {})
+
+
 def is_root_model(cls: Any) -> bool:
     return bool(getattr(cls, "__pydantic_root_model__", False))
 

@@ -2,27 +2,23 @@
 
 from __future__ import annotations
 
-import collections
 import contextlib
 import dataclasses
 import functools
 import sys
 import types
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator
 from typing import Any, get_origin
 
 from .._notes import Notes
-from .._shapes._containers import Entries, Items, Row, collected, is_sequence
-from .._shapes._leaves import Leaf
-from .._shapes._plain import FOR_HTTP, SCALARS, is_model_class
-from .._shapes._record_kinds import Dataclass
+from .._shapes._plain import FOR_HTTP, is_model_class
 from .._shapes._records import MISSING, Field, Record, is_dict, log, may_have_fields, row_as_dict
-from .._shapes._shape import MAX_FAULTS, Convert, Fits, Mismatch, Part, Reading, Role, Shape, Step, Wrapper, Writing
-from .._shapes._unions import Union
+from .._shapes._shape import MAX_FAULTS, Convert, Fits, Mismatch, Part, Reading, Shape, Step, Wrapper, Writing
 from ._cutting import copied, fields_as_dict, unhinted_names, without_keys
-from ._instances import has_own_hook, is_root_model, load_expired_rows, reads_whole_input
+from ._instances import config_of, has_own_hook, is_root_model, load_expired_rows, reads_whole_input
 from ._model_field import ModelField
 from ._own_dumps import computed_fields, dumps_as_a_whole, is_pydantic_class, masked_names, overrides_dump
+from ._result_input import input_of, input_of_record, stands_for_a_record, with_own_dump
 from ._serializing import DUMPER, serialize, serialized
 
 _SERIALIZED = Writing(DUMPER, drops_unhinted_fields=True, is_serialized=True)
@@ -112,7 +108,7 @@ class Model(Record):
         would_serialize_twice = (
             writing.is_serialized and is_dict(value) and (self.has_own_dump or self._serialized_keys)
         )
-        if writing.is_result and _stands_for_a_record(value) and not would_serialize_twice:
+        if writing.is_result and stands_for_a_record(value) and not would_serialize_twice:
             return self._dump_converted(value, dataclasses.replace(writing, is_serialized=False))
         if is_dict(value := row_as_dict(value)):
             return Shape.dump(self, value, writing) if self.has_own_form else self._dump_dict(value, writing)
@@ -175,7 +171,7 @@ class Model(Record):
     def _all_converted(self, values: Collection[Any], writing: Writing) -> Collection[Any]:
         """Convert the items of a list, so that one call can dump them, unless a model among them needs care."""
         examples = dict(zip(map(type, values), values, strict=True))
-        if any(is_pydantic_class(cls) or not _stands_for_a_record(each) for cls, each in examples.items()):
+        if any(is_pydantic_class(cls) or not stands_for_a_record(each) for cls, each in examples.items()):
             return values
         instances: list[Any] = []
         try:
@@ -238,8 +234,8 @@ class Model(Record):
             given = fields_as_dict(source := row_as_dict(source))
             if given is None:
                 return source
-            return copied(given if is_dict(source) else _with_own_dump(self, source, given))
-        given = _input_of_record(self, source, writing)
+            return copied(given if is_dict(source) else with_own_dump(self, source, given))
+        given = input_of_record(self, source, writing)
         return types.SimpleNamespace(**given) if self._has_alias_paths and not is_dict(source) else given
 
     @functools.cached_property
@@ -331,108 +327,6 @@ class Model(Record):
         return (*aliases, field.name)
 
 
-def _stands_for_a_record(value: object) -> bool:
-    is_record = is_dict(row_as_dict(value)) or may_have_fields(value)
-    return is_record and not is_root_model(type(value))
-
-
-def _input_of(shape: Shape, value: Any, writing: Writing) -> Any:
-    """Return pydantic's input for a part of a result, so that it takes all that the shapes would.
-
-    By itself, it makes no dataclass of a row, and no ``str`` of a UUID. A validator that reads the input gets it as it is.
-    """
-    if type(value) in SCALARS:
-        return value
-    if isinstance(shape, Leaf):
-        if type(value) is memoryview:  # Some drivers of databases return that for bytes.
-            return bytes(value)
-        return value if shape.holds(value) else shape.dump(value, writing)
-    if isinstance(shape, Wrapper) and (isinstance(shape.inner, Model) or not shape.reads_input):
-        is_other_root = is_root_model(type(value)) and not shape.holds(value)
-        if is_other_root:
-            value, _ = DUMPER.root_of(value, shape.has_serializers)
-        return value if shape.is_root and shape.holds(value) else _input_of(shape.inner, value, writing)
-    if is_root_model(type(value)) and isinstance(shape, Items | Row | Entries | Record):
-        return _input_of(shape, DUMPER.root_of(value, shape.has_serializers)[0], writing)
-    if isinstance(shape, Union):
-        value = collected(value, writing) if list in shape.wire and not shape.holds(value) else value
-        possible = [own] if (own := shape.alternative_of(value)) else shape.with_tags_of(value)
-        if len(possible) == 1:
-            return _input_of(possible[0], value, writing)
-        return copied(value) if shape.has_models or shape.has_code else shape.dump(value, writing)
-    if isinstance(shape, Record) and (is_dict(value) or not shape.holds(value)) and _stands_for_a_record(value):
-        if isinstance(shape, Model):
-            is_made_by_pydantic = not shape.assigned_fields and not config_of(shape.cls).get("table")
-            return shape.input_of(value, writing) if is_made_by_pydantic else shape.converted(value, writing)
-        if shape.is_unknown_to_pydantic or (isinstance(shape, Dataclass) and shape.assigned_names):
-            return shape.load(shape.dump(value, writing), Reading(role=Role.RESULT))
-        return _input_of_record(shape, value, writing)
-    if isinstance(shape, Items | Row) and is_sequence(value := collected(value, writing)):
-        items = [_input_of_part(shape, part, writing) for part in shape.parts(value)]
-        return items if len(items) == len(value) else copied(value)
-    if isinstance(shape, Entries) and not shape.is_opaque and type(value) is not collections.defaultdict:
-        if not isinstance(value, Mapping):
-            return shape.dump(value, dataclasses.replace(writing, is_result=False))
-        return {
-            _input_of(shape.key, part[0], writing): _input_of_part(shape, part, writing) for part in shape.parts(value)
-        }
-    return copied(value)
-
-
-def _input_of_part(whole: Shape, part: Part, writing: Writing) -> Any:
-    step, shape, item = part
-    try:
-        return _input_of(shape, item, writing)
-    except Mismatch as error:
-        raise error.below(whole.spell(step)) from None
-
-
-def _input_of_record(record: Record, source: Any, writing: Writing) -> dict[Any, Any]:
-    """Return the hinted fields of a dict or an object. No other attribute is read, since that may load a relationship."""
-    has_keys = type(source) is dict or is_dict(source := row_as_dict(source))
-    given = source if has_keys else _attributes(record, source)
-    found = {}
-    for key, item in given.items():
-        field = record.by_key.get(key)
-        if field is None:
-            if record.keeps_extra_fields:
-                found[key] = copied(item)
-        elif field.is_encoded and not has_keys:  # Only a dict has the form that pydantic decodes.
-            found[key] = field.shape.dump(item, writing)
-        elif field.reads_input:
-            found[key] = copied(list(collected(item, writing)) if _is_lazy_list(field, item) else item)
-        elif type(item) not in SCALARS:
-            found[key] = _input_of_part(record, (field.name, field.shape, item), writing)
-        elif item is not None or field.default is not None or field.shape.holds(None):  # as for `age: int = None`
-            found[key] = item
-    return found
-
-
-def _is_lazy_list(field: Field, item: object) -> bool:
-    return isinstance(item, Iterator) and list in field.shape.wire
-
-
-def _attributes(record: Record, source: Any) -> dict[str, Any]:
-    if is_pydantic_class(type(source)):
-        return _with_own_dump(record, source, {})
-    given = (fields_as_dict(source) or {}) if record.keeps_extra_fields else {}
-    for field in record.fields:
-        for name in record.attribute_names(source, field) if field.aliases else (field.name,):
-            if (item := getattr(source, name, MISSING)) is not MISSING:
-                given[name if field.reads_input else field.name] = item
-                break
-    return given
-
-
-def _with_own_dump(record: Record, source: Any, given: dict[str, Any]) -> dict[str, Any]:
-    """Add the hinted attributes of an object to a dict. A model masks and hides its own."""
-    dumped, hidden = record.own_dump(source, DUMPER)
-    for name in record.by_key.keys() - given.keys() - dumped.keys():
-        if (item := getattr(source, name, MISSING)) is not MISSING:
-            given[name] = item
-    return {name: item for name, item in (given | dumped).items() if name not in hidden}
-
-
 def _runs_code_on_instances(cls: Any) -> bool:
     """Report whether code of a pydantic class runs on the whole instance when that is made."""
     has_hook = getattr(cls, "__pydantic_post_init__", None) or getattr(cls, "__pydantic_custom_init__", False)
@@ -445,10 +339,6 @@ def sees_all_parts(shape: Shape) -> bool:
     if isinstance(shape, Model | Root):
         return shape.sees_all_fields
     return isinstance(shape, Record) and hasattr(shape.cls, "__post_init__")
-
-
-def config_of(cls: Any) -> Any:
-    return getattr(cls, "model_config", None) or getattr(cls, "__pydantic_config__", {})
 
 
 def _has_masking_model(shape: Shape, value: object) -> bool:
@@ -532,7 +422,7 @@ class Root(Wrapper):
         made = {} if writing.converted is None else writing.converted
         place = id(source), self.cls
         if place not in made:
-            given = copied(source) if reads_whole_input(self.cls) else _input_of(self.inner, source, writing)
+            given = copied(source) if reads_whole_input(self.cls) else input_of(self.inner, source, writing)
             try:
                 made[place] = source, self.cls.model_validate(given, strict=False, from_attributes=True, by_name=True)
             except (TypeError, ValueError) as error:
