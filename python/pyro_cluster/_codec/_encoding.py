@@ -247,7 +247,7 @@ class ServerCodec:
         notes.is_from_package = self._reply_packed or self._offsets is not None
         if kind not in _values.PYROS_OWN:
             return self.serializer.loadsCall(payload)
-        notes.is_as_parsed = True
+        notes.is_as_parsed, notes.is_json = True, kind == JSON
         notes.has_texts = kind == JSON or (not notes.is_from_package and any(word in payload for word in _TEXT_FORMS))
         notes.lacks_tuples = kind in (JSON, MSGPACK) or not notes.is_from_package
         notes.may_have_instances = b"__class__" in payload

@@ -37,18 +37,20 @@ def signatures_of(
 ) -> dict[tuple[str, str], Signature]:
     """Return the signatures, keyed by the request's method and the name of the method or property."""
     found: dict[tuple[str, str], Signature] = {}
-    for name in *methods, *properties:
-        keys = [(name, name)] if name in methods else [("__getattr__", name), ("__setattr__", name)]
+    keys = [(name, name) for name in methods]
+    keys += [(request, name) for name in properties for request in ("__getattr__", "__setattr__")]
+    for request, name in keys:
         try:
-            made = [_method_signature(cls, name, mode)] if name in methods else _property_signatures(cls, name, mode)
+            make = _method_signature if request == name else _getter if request == "__getattr__" else _setter
+            found[request, name] = make(cls, name, mode)
         except (NameError, TypeError, ValueError) as error:
             refusal = _refusal(cls, name, error, mode)
-            # Factories and properties such as a logger are rarely meant for callers, so only their use is refused.
+            # A factory, or a property such as a logger, is not meant for callers if its class cannot be sent. A name
+            # that does not exist may stand for one that can, so the server must not start and then refuse its callers.
             is_class_method = isinstance(inspect.getattr_static(cls, name, None), classmethod | staticmethod)
-            if mode is Typing.STRICT or (name in methods and not is_class_method):
+            if mode is Typing.STRICT or isinstance(error, NameError) or (request == name and not is_class_method):
                 raise refusal from None
-            made = [Unservable(name, str(refusal))] * len(keys)
-        found |= dict(zip(keys, made, strict=True))
+            found[request, name] = Unservable(name, str(refusal))
     return found
 
 
@@ -60,12 +62,15 @@ def _refusal(cls: type, name: str, error: Exception, mode: Typing) -> Exception:
     return TypeError(f"{cls.__qualname__}.{name}: {error}{suffix}")
 
 
-def _property_signatures(cls: type, name: str, mode: Typing) -> list[Signature]:
-    hint, assigned = _describe_property(cls, name)
+def _getter(cls: type, name: str, mode: Typing) -> Signature:
+    hint, _ = _describe_property(cls, name)
     yields = _is_generator(getattr(getattr(cls, name), "fget", None))
-    getter = Method([_PROPERTY], {"return": hint}, is_generator=yields)
-    setter = Method([_PROPERTY, _VALUE], {"value": assigned})
-    return [Signature(name, getter, mode, getattr), Signature(name, setter, mode, setattr)]
+    return Signature(name, Method([_PROPERTY], {"return": hint}, is_generator=yields), mode, getattr)
+
+
+def _setter(cls: type, name: str, mode: Typing) -> Signature:
+    _, hint = _describe_property(cls, name)
+    return Signature(name, Method([_PROPERTY, _VALUE], {"value": hint}), mode, setattr)
 
 
 def scalar_parameters(cls: type, name: str) -> Parameters:

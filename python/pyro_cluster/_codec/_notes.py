@@ -42,6 +42,7 @@ class Notes:
         "has_texts",
         "is_as_parsed",
         "is_from_package",
+        "is_json",
         "lacks_tuples",
         "may_have_instances",
     )
@@ -56,7 +57,9 @@ class Notes:
         self.is_from_package = True
         """Whether the sender is a client of this package, which also reads the result."""
         self.has_texts = False
-        """Whether the sender may have written bytes, keys or floats as text."""
+        """Whether the sender may have written bytes or floats as text."""
+        self.is_json = False
+        """Whether the keys of all dicts have become text."""
         self.lacks_tuples = False
         """Whether a list may stand for a tuple or a set, as in JSON or from Go."""
         self.is_as_parsed = False

@@ -126,16 +126,15 @@ class Parameters:
         except (TypeError, NameError) as error:
             if name in method.inherited:  # The override makes this argument from one of the caller's.
                 return self._unhinted
-            if self._typing is Typing.STRICT:
-                if not self.is_decorated or isinstance(error, NameError):
-                    raise
-                return Unsendable(str(error))
-            if not self.is_decorated and parameter.default is Parameter.empty:
+            is_strict = self._typing is Typing.STRICT
+            if isinstance(error, NameError):  # Callers may be sending such a value, unless a decorator supplies it.
+                may_stay_unused = not is_strict and self.is_decorated and parameter is method.parameters[0]
+            else:
+                may_stay_unused = self.is_decorated or (not is_strict and parameter.default is not Parameter.empty)
+            if not may_stay_unused:
                 raise
-            reason = (
-                f"{name} has a hint that does not exist at run time: {error}" if type(error) is NameError else error
-            )
-            return Unsendable(f"{reason}. Or {OPT_OUT}", takes_none and not self.is_decorated)
+            reason = f"{name} has a hint that does not exist: {error}" if isinstance(error, NameError) else str(error)
+            return Unsendable(reason) if is_strict else Unsendable(f"{reason}. Or {OPT_OUT}", takes_none)
 
     def pass_as_they_are(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> bool:
         """Report whether received arguments need neither a conversion nor a check."""

@@ -217,7 +217,7 @@ class Place:
         if not self.dicts:
             return restore_bytes(data) if self.takes_bytes and len(data) == 2 else data
         if looks_within:
-            keys = [self.key.restore_key(key) for key in data] if notes.has_texts else data
+            keys = [self.key.restore_key(key) for key in data] if notes.is_json else data
             items = [self.entry_at(key).restore(item, notes) for key, item in data.items()]
             data = dict(zip(keys if len(set(keys)) == len(data) else data, items, strict=True))
         first = self.dicts[0]

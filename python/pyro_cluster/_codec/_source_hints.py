@@ -21,6 +21,8 @@ class Unresolved:
 
 def hints_of(cls: type, owner: type, function: Any) -> dict[str, Any]:
     """Return the hints of a function of a base, with the type arguments that the class has given that base."""
+    if getattr(function, "__no_type_check__", False):
+        return {}
     inner = inspect.unwrap(function)
     nested = {name: each for base in cls.__mro__[::-1] for name, each in vars(base).items() if isinstance(each, type)}
     names = nested | type_parameters(owner, inner)
@@ -50,7 +52,11 @@ def _annotations_of(function: Any) -> dict[str, Any]:
         return get_annotations(function, format=Format.FORWARDREF)
     cells = dict(zip(variables, annotate.__closure__, strict=True))
     body = cells["__classdict__"].cell_contents
-    cells["__classdict__"] = types.CellType({key: each for key, each in body.items() if not _is_member(each)})
+    outer = {*annotate.__globals__, *annotate.__builtins__, *variables}
+    hiding = {key for key in (*annotate.__code__.co_names, *variables) if key in outer and _is_member(body.get(key))}
+    if not hiding:
+        return get_annotations(function, format=Format.FORWARDREF)
+    cells["__classdict__"] = types.CellType({key: each for key, each in body.items() if key not in hiding})
     copy = types.FunctionType(annotate.__code__, annotate.__globals__, closure=tuple(cells.values()))
     return dict(call_annotate_function(copy, Format.FORWARDREF, owner=function))
 

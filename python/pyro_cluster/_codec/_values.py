@@ -106,7 +106,8 @@ def load(serializer: Serializer, payload: bytes, context: str, typed: Typing = T
     """
     if typed is Typing.BUILTIN:
         notes = Notes()
-        notes.has_texts, notes.lacks_tuples = serializer.serializer_id == JSON, serializer.serializer_id != MARSHAL
+        notes.has_texts = notes.is_json = serializer.serializer_id == JSON
+        notes.lacks_tuples = serializer.serializer_id != MARSHAL
         value = load(serializer, payload, context, offsets=offsets)
         return value if value is None else Noted(value, notes)
     try:

@@ -351,19 +351,58 @@ def test_only_the_use_of_an_unservable_factory_property_or_option_is_refused(cli
         @property
         def link(self) -> socket.socket: ...
 
-        def double(self, price: Decimal, link: socket.socket | None = None, hook: Missing = None) -> Decimal:  # noqa: F821
+        @property
+        def size(self) -> int:
+            return 1
+
+        @size.setter
+        def size(self, source: socket.socket): ...
+
+        def double(self, price: Decimal, link: socket.socket | None = None) -> Decimal:
             return price * 2
 
     with lone_server(Service()) as daemon:
         proxy = client.proxy(daemon.uri, Service)
-        assert proxy.double(Decimal(2)) == proxy.double(Decimal(2), None, None) == 4
-        for use in (
-            proxy.from_environment,
-            lambda: proxy.link,
-            lambda: proxy.double(2, 1),
-            lambda: proxy.double(2, hook=1),
-        ):
+        assert proxy.double(Decimal(2)) == proxy.double(Decimal(2), None) == 4
+        assert proxy.size == 1
+        for use in proxy.from_environment, lambda: proxy.link, lambda: proxy.double(2, 1):
             pytest.raises(TypeError, use).match(OPT_OUT)
+
+
+def test_a_missing_name_stops_the_server_although_its_parameter_is_optional():
+    class Service:
+        def find(self, tags: Missing = None): ...  # noqa: F821
+
+    pytest.raises(NameError, pc.Server, "it", Service()).match(OPT_OUT)
+
+
+def test_hints_are_read_as_python_has_them(client):
+    class Service:
+        def _lower(text):
+            return text.lower()
+
+        def greet(self, name: typing.Annotated[str, pydantic.AfterValidator(_lower)]) -> str:
+            return name
+
+        def triple(self, price: str):
+            return str(price * 3)
+
+        triple.__annotations__["price"] = Decimal
+
+        @typing.no_type_check
+        def echo(self, value: "any value"):
+            return value
+
+    with lone_server(Service()) as daemon:
+        proxy = client.proxy(daemon.uri, Service)
+        assert [proxy.greet("Bo"), proxy.triple(Decimal("2.50")), proxy.echo(1)] == ["bo", "7.50", 1]
+
+
+def test_only_json_has_keys_as_text():
+    slot = []
+    with lone_server(service_class(dict[int, str], slot)()) as daemon, Pyro5.api.Proxy(daemon.uri) as stock:
+        stock.take({"1": "NaN"})
+    assert slot == [{"1": "NaN"}]
 
 
 @pytest.mark.parametrize("decorate", [lambda cls: cls, pc.typed])

@@ -26,6 +26,7 @@ from pyro_cluster.testing import LocalReplica
 
 ID = UUID(int=0xAB)
 Color = enum.Enum("Color", dict(RED="red"))
+Plan = enum.Enum("Plan", "FREE PRO")
 Word = enum.StrEnum("Word", dict(RED="red"))
 
 @dataclasses.dataclass(slots=True)
@@ -116,6 +117,7 @@ def test_refusal_names_the_place_and_the_remedies_but_not_the_value(history):
         ("time", "time(3, 4)", "self.cents['secret'] = [user]", "Wallet.cents[...][...] is"),
         ("Color", "Color.RED", "self.other = user", "Wallet.other is"),
         ("Literal[Color.RED]", "Color.RED", "self.other = user", "Wallet.other is"),
+        ("Plan", "Plan.PRO", "self.cents[user] = None", "a key of Wallet.cents is"),
         ("IPv4Address", "'10.0.0.1'", "self.other = user", "Wallet.other is"),
         ("IPv6Network", "'fe80::/64'", "self.other = user", "Wallet.other is"),
     ],

@@ -1,7 +1,7 @@
 """Refuses a state with strings that its methods would no longer find, because their arguments are now converted.
 
 Stored data: releases up to 0.10 ignored the hints of a class without a decorator. Its methods got a UUID or a date as
-a string, and may have stored that.
+a string, and an enum as its value, and may have stored that.
 """
 
 from __future__ import annotations
@@ -60,28 +60,28 @@ class OldStrings:
                 break
         self._arrived = {}
 
-    def _class_of(self, text: str) -> type | None:
+    def _class_of(self, text: str | int) -> type | None:
         for cls, test in self._tests.items():
             with contextlib.suppress(ValueError):
-                if test(text):
+                if (type(text) is str or issubclass(cls, enum.Enum)) and test(text):
                     return cls
         return None
 
     def _refusal(self, cls: type, place: str) -> UnpicklingError:
         return UnpicklingError(
-            f"{place} is a string in the form of {cls.__qualname__}, and release 0.10 or older has written the state. "
-            f"There {self._converted[cls]} got such strings, and now it gets instances of {cls.__qualname__}, which do "
-            "not equal them: mark the class with @pc.typed(False) to keep the strings. Or convert the stored values in "
+            f"{place} is a string or a number in the form of {cls.__qualname__}, and release 0.10 or older has written the state. "
+            f"There {self._converted[cls]} got such values, and now it gets instances of {cls.__qualname__}, which do "
+            "not equal them: mark the class with @pc.typed(False) to keep them. Or convert the stored values in "
             "__setstate__, and mark it with @pc.typed. That mark alone is right if the methods store str(value) "
-            "themselves, or if the string was no such argument"
+            "themselves, or if the value was no such argument"
         )
 
 
-def _test_for(cls: Any) -> Callable[[str], bool] | None:
-    """Return a test for exactly the strings that instances became, if they are unequal to those and recognizable."""
+def _test_for(cls: Any) -> Callable[[Any], bool] | None:
+    """Return a test for exactly the values that instances became, if they are unequal to those and recognizable."""
     if issubclass(cls, enum.Enum):
-        values = {member.value for member in cls if type(member.value) is str}
-        return values.__contains__ if values and not issubclass(cls, str) else None
+        values = {member.value for member in cls if type(member.value) in (str, int)}
+        return values.__contains__ if values and not issubclass(cls, str | int) else None
     if issubclass(cls, _SENT_AS_ISO):
         return lambda text: cls.fromisoformat(text).isoformat() == text
     if issubclass(cls, _SENT_AS_STR):
@@ -91,12 +91,12 @@ def _test_for(cls: Any) -> Callable[[str], bool] | None:
 
 def _strings(
     parts: Iterable[_Part], seen: dict[int, object], due: Mapping[int, Iterable[Any]]
-) -> Iterator[tuple[str, str, str]]:
-    """Yield the strings in some parts. ``due`` has the only keys to search of a table, by the id of that table."""
+) -> Iterator[tuple[str | int, str, str]]:
+    """Yield the strings and integers in some parts. ``due`` has the only keys to search of a table, by the id of that table."""
     stack = [iter(parts)]
     while stack:
         for value, path, role in stack[-1]:
-            if type(value) is str:
+            if type(value) is str or type(value) is int:
                 yield value, path, role
             elif not (is_scalar(value) or id(value) in seen or issubclass(type(value), _OPAQUE)):
                 seen[id(value)] = value
