@@ -249,7 +249,7 @@ class ServerCodec:
             return self.serializer.loadsCall(payload)
         notes.is_as_parsed, notes.is_json = True, kind == JSON
         notes.has_texts = kind == JSON or (not notes.is_from_package and any(word in payload for word in _TEXT_FORMS))
-        notes.lacks_tuples = kind in (JSON, MSGPACK) or not notes.is_from_package
+        notes.lacks_tuples = kind in (JSON, MSGPACK) or (kind == SERPENT and not notes.is_from_package)
         notes.may_have_instances = b"__class__" in payload
 
         if kind == JSON:

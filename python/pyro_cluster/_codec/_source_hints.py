@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import builtins
 import dataclasses
 import inspect
 import types
@@ -25,14 +26,18 @@ def hints_of(cls: type, owner: type, function: Any) -> dict[str, Any]:
         return {}
     inner = inspect.unwrap(function)
     nested = {name: each for base in cls.__mro__[::-1] for name, each in vars(base).items() if isinstance(each, type)}
-    names = nested | type_parameters(owner, inner)
+    module = getattr(inner, "__globals__", {})
+    # An annotation that is a text has lost its scope, which includes the body of the class.
+    scope = {owner.__name__: owner, **vars(owner)}
+    names = {name: each for name, each in scope.items() if name not in module and not hasattr(builtins, name)}
+    names |= nested | type_parameters(owner, inner)
     bound = bindings_by_base(cls).get(owner, {})
 
     hints = {}
     for name, annotation in _annotations_of(function).items():
         holder = types.SimpleNamespace(__annotations__={name: annotation})
         try:
-            hint = typing.get_type_hints(holder, getattr(inner, "__globals__", {}), names, include_extras=True)[name]
+            hint = typing.get_type_hints(holder, module, names, include_extras=True)[name]
             hints[name] = substitute(hint, bound)
         except NameError as error:
             hints[name] = Unresolved(error)

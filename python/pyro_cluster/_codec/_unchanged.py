@@ -128,6 +128,8 @@ class Sender:
             return key
         if type(key) is tuple and self.serializer_id == MSGPACK:  # The receiver makes a tuple of a list that is a key.
             return tuple(self._key(item, place.item_at(at)) for at, item in enumerate(key))
+        if type(key) is tuple and self.serializer_id == JSON:
+            return key  # No hint would help, and the serializer refuses it.
         prepared = self._hashable(key, place)
         if self.serializer_id == JSON and type(prepared) is not str and not place.takes_any:
             is_restored = type(prepared) in (int, float, bool) and place.restore_key(_as_json(prepared)) == prepared

@@ -398,6 +398,28 @@ def test_hints_are_read_as_python_has_them(client):
         assert [proxy.greet("Bo"), proxy.triple(Decimal("2.50")), proxy.echo(1)] == ["bo", "7.50", 1]
 
 
+def test_a_hint_as_text_finds_the_names_of_its_class(client):
+    class Service:
+        Prices = list[Decimal]
+
+        @classmethod
+        def create(cls) -> "Service": ...  # noqa: UP037
+
+        def total(self, prices: "Prices") -> "Decimal":  # noqa: UP037
+            return sum(prices)
+
+    with lone_server(Service()) as daemon:
+        assert client.proxy(daemon.uri, Service).total([Decimal(1), Decimal(2)]) == 3
+
+
+def test_marshal_has_sets_and_tuples_of_its_own():
+    slot = []
+    with lone_server(service_class(set[int], slot)()) as daemon, Pyro5.api.Proxy(daemon.uri) as stock:
+        stock._pyroSerializer = "marshal"
+        stock.take([2, 1, 1])
+    assert slot == [[2, 1, 1]]
+
+
 def test_only_json_has_keys_as_text():
     slot = []
     with lone_server(service_class(dict[int, str], slot)()) as daemon, Pyro5.api.Proxy(daemon.uri) as stock:

@@ -27,6 +27,7 @@ from pyro_cluster.testing import LocalReplica
 ID = UUID(int=0xAB)
 Color = enum.Enum("Color", dict(RED="red"))
 Plan = enum.Enum("Plan", "FREE PRO")
+Right = enum.Flag("Right", "READ WRITE")
 Word = enum.StrEnum("Word", dict(RED="red"))
 
 @dataclasses.dataclass(slots=True)
@@ -99,6 +100,11 @@ def history(tmp_path):
     return History(tmp_path)
 
 
+def test_a_counter_is_no_value_of_an_enum(history):
+    parts = {"hint": "Plan", "body": "self.other = (self.other or 0) + 1; return self.other"}
+    assert [history.run(each, call="wallet.deposit(Plan.PRO)", **parts) for each in (OLD, TODAY)] == ["1", "2"]
+
+
 def test_refusal_names_the_place_and_the_remedies_but_not_the_value(history):
     history.run(OLD)
     refusal = history.refusal()
@@ -118,6 +124,7 @@ def test_refusal_names_the_place_and_the_remedies_but_not_the_value(history):
         ("Color", "Color.RED", "self.other = user", "Wallet.other is"),
         ("Literal[Color.RED]", "Color.RED", "self.other = user", "Wallet.other is"),
         ("Plan", "Plan.PRO", "self.cents[user] = None", "a key of Wallet.cents is"),
+        ("Right", "Right.READ | Right.WRITE", "self.other = set([user])", "a member of Wallet.other is"),
         ("IPv4Address", "'10.0.0.1'", "self.other = user", "Wallet.other is"),
         ("IPv6Network", "'fe80::/64'", "self.other = user", "Wallet.other is"),
     ],

@@ -9,7 +9,9 @@ from __future__ import annotations
 import contextlib
 import datetime
 import enum
+import functools
 import ipaddress
+import operator
 import uuid
 from collections import deque
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
@@ -79,6 +81,9 @@ class OldStrings:
 
 def _test_for(cls: Any) -> Callable[[Any], bool] | None:
     """Return a test for exactly the values that instances became, if they are unequal to those and recognizable."""
+    if issubclass(cls, enum.Flag) and not issubclass(cls, int):
+        mask = functools.reduce(operator.or_, (member.value for member in cls), 0)
+        return lambda value: type(value) is int and value & mask == value
     if issubclass(cls, enum.Enum):
         values = {member.value for member in cls if type(member.value) in (str, int)}
         return values.__contains__ if values and not issubclass(cls, str | int) else None
@@ -92,11 +97,14 @@ def _test_for(cls: Any) -> Callable[[Any], bool] | None:
 def _strings(
     parts: Iterable[_Part], seen: dict[int, object], due: Mapping[int, Iterable[Any]]
 ) -> Iterator[tuple[str | int, str, str]]:
-    """Yield the strings and integers in some parts. ``due`` has the only keys to search of a table, by the id of that table."""
+    """Yield the strings in some parts, and the integers that are keys or members of sets.
+
+    ``due`` has the only keys to search of a table, by the id of that table.
+    """
     stack = [iter(parts)]
     while stack:
         for value, path, role in stack[-1]:
-            if type(value) is str or type(value) is int:
+            if type(value) is str or (type(value) is int and role):  # Any counter would pass for a value of an enum.
                 yield value, path, role
             elif not (is_scalar(value) or id(value) in seen or issubclass(type(value), _OPAQUE)):
                 seen[id(value)] = value
@@ -121,7 +129,8 @@ def _parts(value: Any, path: str, role: str) -> Iterator[_Part]:
             yield part, inner, role
     elif isinstance(value, list | tuple | set | frozenset | deque):
         for part in value:
-            yield part, inner, role
+            is_member = type(part) is int and isinstance(value, set | frozenset)
+            yield (part, path, role or "a member of ") if is_member else (part, inner, role)
 
 
 def _entries(table: AnyTable, path: str, keys: Iterable[Any]) -> Iterator[list[_Part]]:
