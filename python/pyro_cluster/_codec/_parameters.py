@@ -24,7 +24,7 @@ from ._typing import OPT_OUT, Typing
 
 _POSITIONAL = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
 _NAMED = (Parameter.KEYWORD_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
-_MAX_FORMS_OF_CALLS = 64  # for each method; callers choose the names of keywords, so they must not fill the memory
+_MAX_CACHED_CALLS = 64  # the combinations of argument types that pass_as_they_are() remembers for one method
 
 
 @dataclasses.dataclass
@@ -143,7 +143,9 @@ class Parameters:
         answer = self._passing.get(key)
         if answer is None:
             answer = self._do_kinds_pass(kinds, kwargs)
-            if len(self._passing) < _MAX_FORMS_OF_CALLS:
+            # With surplus arguments or unknown keywords, the caller would choose the size of the key.
+            is_small = len(args) <= len(self._positional) and kwargs.keys() <= self._named.keys()
+            if is_small and len(self._passing) < _MAX_CACHED_CALLS:
                 self._passing[key] = answer
         return answer
 

@@ -248,8 +248,9 @@ def _hint_of_all(values: abc.Iterable[object]) -> str:
 
 def advice(error: WouldChange, value: object, example: str) -> str:
     """Say which hint would let a value arrive. ``example`` shows where it goes, with ``{}`` for the hint."""
-    if hint := hint_for(value):
-        return f"add `{example.format(hint)}`"
+    with contextlib.suppress(RecursionError):  # The value may also contain itself.
+        if hint := hint_for(value):
+            return f"add `{example.format(hint)}`"
     if hint := hint_for(error.part):
         return f"add `{example.format('...')}` with a type in which this part is {hint}, such as a TypedDict"
     return "send plain data or a dataclass in its place"

@@ -6,10 +6,12 @@ import dataclasses
 import datetime as dt
 import enum
 import functools
+import gc
 import http.client
 import json
 import re
 import socket
+import tracemalloc
 import typing
 import uuid
 from collections.abc import Callable
@@ -213,6 +215,32 @@ def test_without_a_hint_the_sender_refuses_and_shows_the_hint_that_works(client,
         proxy.take(value)
         client.broadcast(topic, value, type=advised)
         assert proxy.give() == events.get(TIMEOUT).data == value
+
+
+def test_a_value_that_also_contains_itself_gets_the_same_refusal(client):
+    value = [Decimal(1)]
+    value.append(value)
+    with hinted(client, NO_HINT) as (proxy, _):
+        pytest.raises(pc.InvalidArgument, proxy.take, value).match("Decimal would not arrive equal")
+
+
+def test_a_server_does_not_keep_the_unknown_keywords_of_its_callers(client):
+    class Service:
+        def count(self, tags: list[str], **more):
+            return len(more)
+
+    size = 100_000
+    with lone_server(Service()) as daemon:
+        proxy = client.proxy(daemon.uri)
+        proxy.count([])
+        tracemalloc.start()
+        try:
+            assert [proxy.count([], **{str(number).zfill(size): 1}) for number in range(50)] == [1] * 50
+            gc.collect()
+            kept, _ = tracemalloc.get_traced_memory()
+        finally:
+            tracemalloc.stop()
+    assert kept < 25 * size
 
 
 def test_an_empty_set_needs_no_hint(client):
