@@ -14,13 +14,12 @@ from typing import Any
 from .._errors import InvalidArgument, refusal_of_arguments
 from ._arguments import Arguments
 from ._notes import Notes
-from ._parameters import Method
+from ._parameters import POSITIONAL, Method
 from ._shapes._records import log
 from ._signature import Signature
 from ._typing import Typing
 
 _NAME_THEM = " (if the override supplies or removes an argument, name its parameters in place of *args)"
-_POSITIONAL = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
 VARIABLE = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
 _GETS_HINTS = (
     "%s takes *args, so the hints of the method that it overrides apply from left to right. It gets converted values, "
@@ -46,8 +45,8 @@ def takes_args(parameters: Sequence[Parameter]) -> bool:
 def expanded(override: Method, base: Method) -> Method:
     """Replace the ``*args`` and ``**kwargs`` of an override by the parameters of its base that they stand for."""
     named = {each.name: each for each in override.parameters if each.kind not in VARIABLE}
-    leading = [each for each in named.values() if each.kind in _POSITIONAL]
-    by_position = [each for each in base.parameters if each.kind in _POSITIONAL][len(leading) :]
+    leading = [each for each in named.values() if each.kind in POSITIONAL]
+    by_position = [each for each in base.parameters if each.kind in POSITIONAL][len(leading) :]
     has_args = takes_args(override.parameters)
 
     inherited = []
@@ -99,7 +98,7 @@ class ForwardingSignature(Signature):
         With ``super().pay("acme", *args)`` for ``pay(tenant: str, amount: Decimal)``, the amount would stay a text.
         """
         method = self._method
-        positional = [each for each in method.parameters if each.kind in _POSITIONAL]
+        positional = [each for each in method.parameters if each.kind in POSITIONAL]
         if not any(each.name in method.inherited for each in positional[:count]):
             return
         for each in positional[count:]:

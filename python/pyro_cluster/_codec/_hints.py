@@ -219,10 +219,6 @@ class Hint:
         except Mismatch as error:
             raise self._explain(error) from None
 
-    def fits(self, data: object) -> bool:
-        """Report whether received data has the hint's type, whatever its constraints and validators would say."""
-        return self._shape.fit(expand(data) if type(data) is Packed else data) is not None
-
     @property
     def makes_classes(self) -> bool:
         """Whether some value arrives as another class than its data has, as a Decimal does."""

@@ -127,9 +127,6 @@ class BuiltinHint(Hint):
         """Also check the value, since a text that is no number must not reach a parameter that is hinted as one."""
         return super().load(super().from_parameter(given, notes), notes)
 
-    def fits(self, data: object) -> bool:
-        return not self._place.shapes or super().fits(data)
-
     def wants_a_record(self) -> bool:
         return False
 

@@ -10,14 +10,10 @@ import functools
 import numbers
 import sys
 from collections.abc import Iterator
-from contextvars import ContextVar
 from typing import Any
 
 from .._errors import SerializeError
 from . import _packed
-
-EVENT: ContextVar[object] = ContextVar("pyro_cluster.event", default=None)
-"""The data of the event that is being written. The hooks of the serializers cannot take it as an argument."""
 
 _LIBRARIES = ("numpy", "pandas")
 # These keep their values in C, where a serializer that writes attributes does not find them.
@@ -49,8 +45,7 @@ def has_content_outside_attributes(cls: type) -> bool:
 
 def refusal(value: object, what: str = "would have no values") -> SerializeError:
     """Return the error for a value without a hint."""
-    outcome = "" if EVENT.get() is None else "the event was not published, since "
-    return SerializeError(outcome + _described(value, what))
+    return SerializeError(_described(value, what))
 
 
 def check_array(value: object) -> None:

@@ -22,7 +22,7 @@ from ._shapes._plain import SCALARS
 from ._source_hints import Unresolved
 from ._typing import OPT_OUT, Typing
 
-_POSITIONAL = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
+POSITIONAL = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
 _NAMED = (Parameter.KEYWORD_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
 _MAX_CACHED_CALLS = 64  # the combinations of argument types that pass_as_they_are() remembers for one method
 
@@ -79,9 +79,6 @@ class Unsendable(Hint):
     def describes(self, value: object) -> bool:
         return False
 
-    def fits(self, data: object) -> bool:
-        return False
-
     def dump(self, value: object, *args: Any, **options: Any) -> Any:
         try:
             return super().dump(value, *args, **options)
@@ -108,7 +105,7 @@ class Parameters:
         self.marked = {
             name: hint for name, hint in self.by_name.items() if hint.marked and name not in method.inherited
         }
-        self._positional = [each.name for each in parameters if each.kind in _POSITIONAL]
+        self._positional = [each.name for each in parameters if each.kind in POSITIONAL]
         self._positional_hints = [self.by_name[name] for name in self._positional]
         self._named = {each.name: self.by_name[each.name] for each in parameters if each.kind in _NAMED}
         by_kind = {each.kind: self.by_name[each.name] for each in parameters}
@@ -188,7 +185,7 @@ class Parameters:
         for each in self._parameters:
             hint = self.by_name[each.name]
             may_be_supplied = isinstance(hint, Unsendable) or hint.is_left_to_pydantic
-            is_required = each.default is Parameter.empty and each.kind in (*_POSITIONAL, *_NAMED)
+            is_required = each.default is Parameter.empty and each.kind in (*POSITIONAL, *_NAMED)
             if each.name in given:
                 found += isinstance(hint, Unsendable)
             else:

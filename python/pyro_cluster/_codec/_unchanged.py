@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import dataclasses
 import enum
+import json
 from collections import abc, deque
 from collections.abc import Callable
 from typing import Any
@@ -132,7 +133,7 @@ class Sender:
             return key  # No hint would help, and the serializer refuses it.
         prepared = self._hashable(key, place)
         if self.serializer_id == JSON and type(prepared) is not str and not place.takes_any:
-            is_restored = type(prepared) in (int, float, bool) and place.restore_key(_as_json(prepared)) == prepared
+            is_restored = type(prepared) in (int, float, bool) and place.restore_key(json.dumps(prepared)) == prepared
             if not is_restored:
                 raise WouldChange(key, f"the serializer json would send a key of type {type(key).__name__} as text")
         return prepared
@@ -217,10 +218,6 @@ def _equals(first: object, second: object) -> bool:
     with contextlib.suppress(TypeError, ValueError):  # Arrays have no plain equality.
         return bool(first == second or (first != first and second != second))  # noqa: PLR0124
     return False
-
-
-def _as_json(key: object) -> str:
-    return str(key).lower() if type(key) is bool else repr(key)
 
 
 def hint_for(value: Any) -> str:

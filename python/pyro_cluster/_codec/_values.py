@@ -8,7 +8,7 @@ from typing import Any
 from Pyro5 import config, errors
 
 from .._state._storing._graph import reachable
-from . import _losses, _marshal, _msgpack, _packed, _serpent
+from . import _marshal, _msgpack, _packed, _serpent
 from ._notes import Noted, Notes
 from ._subclasses import writer_for
 from ._typing import Typing
@@ -32,11 +32,10 @@ def dump(serializer: Serializer, value: object) -> bytes:
 
 def dump_event(serializer: Serializer, value: object) -> bytes:
     """Refuse what no subscriber could get: a data frame, or a Fraction as a key, which serpent writes as a dict."""
-    token = _losses.EVENT.set(value)
     try:
         payload = dump(serializer, value)
-    finally:
-        _losses.EVENT.reset(token)
+    except errors.SerializeError as error:
+        raise errors.SerializeError(f"the event was not published, since {error}") from None
     if serializer.serializer_id == SERPENT and not _packed.is_plain([value]):
         try:
             _serpent.parse(payload)
