@@ -43,8 +43,9 @@ class AsyncRemoteIterator:
         self.timeout = timeout
         """Seconds to wait for each item."""
         self.convert: Callable[[Any], Any] | None = None
-        self.typing = Typing.OFF
         """Gives each item the type that its hint says."""
+        self.typing = Typing.OFF
+        """How an item is decoded before ``convert`` gets it."""
         self.heeds_outer_deadline = False
         """Whether a served call that fetches an item passes its deadline on, as it does to a nested call."""
         self._on_end: Callable[[bool], None] | None = None  # is told whether the generator has raised

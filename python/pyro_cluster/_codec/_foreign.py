@@ -56,7 +56,7 @@ def has_models(value: object) -> bool:
 
 
 def has_masks(value: object) -> bool:
-    """Report whether a value has such a model, or one of pydantic's secrets."""
+    """Report whether a value contains a pydantic model, or one of pydantic's secrets."""
     return any(is_model_class(type(item)) or hasattr(type(item), "get_secret_value") for item in _walk(value))
 
 

@@ -95,7 +95,7 @@ class ForwardingSignature(Signature):
     def _check_nothing_is_shifted(self, count: int, names: Mapping[str, Any]) -> None:
         """Refuse a call that leaves out a value which needs converting, since one of its ``*args`` may be that value.
 
-        With ``super().pay("acme", *args)`` for ``pay(tenant: str, amount: Decimal)``, the amount would stay a text.
+        With ``super().pay("acme", *args)`` for ``pay(tenant: str, amount: Decimal)``, the amount would stay a string.
         """
         method = self._method
         positional = [each for each in method.parameters if each.kind in POSITIONAL]

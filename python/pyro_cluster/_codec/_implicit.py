@@ -34,7 +34,7 @@ class Reader(enum.Enum):
     PACKAGE = enum.auto()
     HTTP = enum.auto()
     OTHER = enum.auto()
-    """Stock Pyro5, Go, the command line, or after a one-way call nobody."""
+    """Stock Pyro5, Go or the command line. It also stands for the result of a one-way call, which nobody reads."""
 
 
 def implicit_hint(
@@ -69,9 +69,9 @@ class BuiltinHint(Hint):
         is_container = bool(are_containers) and all(are_containers) and not _holds_texts(place)
         self._needs_container = is_container and not is_guessed
         self.reads_all_as_it_is = not (place.makes_containers or place.makes_tuples)
-        self.passing = (_NONE if self._needs_container else SCALARS_AND_BYTES) | (
-            frozenset() if place.makes_containers else _CONTAINERS
-        )
+        self.passing = _NONE if self._needs_container else SCALARS_AND_BYTES
+        if not place.makes_containers:
+            self.passing |= _CONTAINERS
 
     def pack(self, value: object, is_result: bool = False) -> Packed | None:
         """Pack an argument at once, so that the encoder need not look through it again. dump() packs a result."""
@@ -118,13 +118,13 @@ class BuiltinHint(Hint):
         data = _packed.expand(data)
         try:
             if role is Role.ARGUMENT and self._needs_container and type(data) in SCALARS_AND_BYTES - _NONE:
-                return super().load(data)  # This raises. A method would take a text for a list of its characters.
+                return super().load(data)  # This raises. A method would take a string for a list of its characters.
             return self._place.restore(data, notes or Notes())
         except RecursionError:
             raise self._explain(Mismatch("the value is nested too deeply")) from None
 
     def from_parameter(self, given: object, notes: Notes) -> Any:
-        """Also check the value, since a text that is no number must not reach a parameter that is hinted as one."""
+        """Also check the value, so that a parameter that is hinted as a number never gets a string."""
         return super().load(super().from_parameter(given, notes), notes)
 
     def wants_a_record(self) -> bool:

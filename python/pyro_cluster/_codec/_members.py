@@ -37,18 +37,19 @@ def signatures_of(
 ) -> dict[tuple[str, str], Signature]:
     """Return the signatures, keyed by the request's method and the name of the method or property."""
     found: dict[tuple[str, str], Signature] = {}
-    keys = [(name, name) for name in methods]
-    keys += [(request, name) for name in properties for request in ("__getattr__", "__setattr__")]
-    for request, name in keys:
+    members = [(name, name, _method_signature) for name in methods]
+    for name in properties:
+        members += ("__getattr__", name, _getter), ("__setattr__", name, _setter)
+    for request, name, make in members:
         try:
-            make = _method_signature if request == name else _getter if request == "__getattr__" else _setter
             found[request, name] = make(cls, name, mode)
         except (NameError, TypeError, ValueError) as error:
             refusal = _refusal(cls, name, error, mode)
-            # A factory, or a property such as a logger, is not meant for callers if its class cannot be sent. A name
-            # that does not exist may stand for one that can, so the server must not start and then refuse its callers.
+            # A factory or a property whose class cannot be sent, such as a logger, is not meant for callers. But a
+            # missing name may stand for a class that callers do send, so the server must not start with it.
             is_class_method = isinstance(inspect.getattr_static(cls, name, None), classmethod | staticmethod)
-            if mode is Typing.STRICT or isinstance(error, NameError) or (request == name and not is_class_method):
+            may_be_internal = (name in properties or is_class_method) and not isinstance(error, NameError)
+            if mode is Typing.STRICT or not may_be_internal:
                 raise refusal from None
             found[request, name] = Unservable(name, str(refusal))
     return found
@@ -74,7 +75,7 @@ def _setter(cls: type, name: str, mode: Typing) -> Signature:
 
 
 def scalar_parameters(cls: type, name: str) -> Parameters:
-    """Return the parameters of a method with only those hints by which the gateway's texts are converted.
+    """Return the parameters of a method with only those hints by which the gateway's strings are converted.
 
     This is for a class under ``@pc.typed(False)``, whose other hints may be anything.
     """

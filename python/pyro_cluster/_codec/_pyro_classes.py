@@ -34,5 +34,6 @@ def check_no_instances(data: Any) -> None:
         name = f"{data['__class__']!s:.80}"
         remedy = OPT_OUT if name.startswith("Pyro5.") else f"hint its class, or {OPT_OUT}"
         raise SerializeError(f"the server builds no instance of {name} for this parameter: {remedy}")
-    for item in data.values() if type(data) is dict else data if type(data) in (list, tuple) else ():
-        check_no_instances(item)
+    if type(data) in (dict, list, tuple):
+        for item in data.values() if type(data) is dict else data:
+            check_no_instances(item)

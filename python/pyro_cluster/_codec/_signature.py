@@ -49,7 +49,7 @@ class Signature:
 
     @property
     def takes_all_plain_data(self) -> bool:
-        """Whether a server may give any packed call to the method, and pass only other results than scalars on."""
+        """Whether a server may skip serve() for a packed call. It must still dump each result that is not a scalar."""
         takes_all = all(hint.passing == BUILTIN for hint in self._parameters.by_name.values())
         is_plain = self._typing is Typing.IMPLICIT and not self._method.is_oneway
         return takes_all and is_plain and self._returns_scalars_as_they_are
@@ -191,7 +191,7 @@ class Unservable(Signature):
 
 
 def convert_texts(name: str, parameters: Parameters, count: int, kwargs: Mapping[str, Any], notes: Notes) -> Any:
-    """Return the keyword arguments of an untyped method, with only the gateway's texts converted by their hints."""
+    """Return the keyword arguments of an untyped method, with only the gateway's strings converted by their hints."""
     texts = json.loads(notes.annotations.get(_annotations.TEXT_ARGUMENTS, b"[]"))
     given = {key: kwargs[key] for key in texts if key in kwargs}
     arguments = Arguments(name, (), given, notes)

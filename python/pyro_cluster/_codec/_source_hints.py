@@ -27,7 +27,7 @@ def hints_of(cls: type, owner: type, function: Any) -> dict[str, Any]:
     inner = inspect.unwrap(function)
     nested = {name: each for base in cls.__mro__[::-1] for name, each in vars(base).items() if isinstance(each, type)}
     module = getattr(inner, "__globals__", {})
-    # An annotation that is a text has lost its scope, which includes the body of the class.
+    # A string annotation has lost its scope, which includes the body of the class.
     scope = {owner.__name__: owner, **vars(owner)}
     names = {name: each for name, each in scope.items() if name not in module and not hasattr(builtins, name)}
     names |= nested | type_parameters(owner, inner)

@@ -1,4 +1,4 @@
-"""The three ways in which the hints of a class can count."""
+"""The modes in which the type hints of a class apply."""
 
 from __future__ import annotations
 

@@ -8,6 +8,7 @@ import enum
 import json
 from collections import abc, deque
 from collections.abc import Callable
+from pathlib import PurePath
 from typing import Any
 
 from Pyro5 import client, core, serializers
@@ -227,20 +228,37 @@ def hint_for(value: Any) -> str:
         parts = list(map(hint_for, value))
         return f"tuple[{', '.join(parts)}]" if all(parts) else ""
     if kind is dict or kind in ARRAYS or kind is deque:
-        columns = [_hint_of_all(each) for each in ((value, value.values()) if kind is dict else (value,))]
-        more = ", ..." if kind is tuple else ""
-        return kind.__name__ if not value else f"{kind.__name__}[{', '.join(columns)}{more}]" if all(columns) else ""
+        return _hint_for_container(value)
     if is_subclass(kind, "numpy", "generic"):
         return hint_for(value.item())
+    if isinstance(value, PurePath):
+        return "Path"
     is_supported = isinstance(value, FLAT) or is_record_class(kind) or is_subclass(kind, "numpy", "ndarray")
-    return "Path" if kind.__name__.endswith("Path") else kind.__name__ if is_supported else ""
+    return kind.__name__ if is_supported else ""
 
 
-def _hint_of_all(values: abc.Iterable[object]) -> str:
+def _hint_for_container(container: Any) -> str:
+    kind = type(container)
+    if not container:
+        return kind.__name__
+    arguments = [_common_hint(container)]
+    if kind is dict:
+        arguments.append(_common_hint(container.values()))
+    elif kind is tuple:
+        arguments.append("...")
+    return f"{kind.__name__}[{', '.join(arguments)}]" if all(arguments) else ""
+
+
+def _common_hint(values: abc.Iterable[object]) -> str:
+    """Return the hint that all values other than None share, or "" if they differ."""
     hints = set(map(hint_for, values))
-    suffix = " | None" if "NoneType" in hints and len(hints) > 1 else ""
-    hints -= {"NoneType"} if suffix else set()
-    return hint + suffix if len(hints) == 1 and (hint := hints.pop()) else ""
+    is_optional = "NoneType" in hints and len(hints) > 1
+    if is_optional:
+        hints.remove("NoneType")
+    if len(hints) > 1 or "" in hints:
+        return ""
+    [hint] = hints
+    return f"{hint} | None" if is_optional else hint
 
 
 def advice(error: WouldChange, value: object, example: str) -> str:

@@ -209,7 +209,7 @@ class Interface:
     def _unchecked(self) -> dict[str, Callable[[object, int, bool], Any]]:
         """The methods that take any packed arguments as they are, each with the function that dumps its result.
 
-        A small call has no hot spot, so even to find out that its arguments pass would slow it by a twentieth.
+        Even checking the types of its arguments would slow a small call by about 5 %.
         """
         signatures = {name: self.signatures.get((name, name)) for name in self.methods}
         return {name: each.dump_result for name, each in signatures.items() if each and each.takes_all_plain_data}
