@@ -127,10 +127,12 @@ def _parts(value: Any, path: str, role: str) -> Iterator[_Part]:
         for key, part in value.items():
             yield key, path, role or "a key of "
             yield part, inner, role
-    elif isinstance(value, list | tuple | set | frozenset | deque):
+    elif isinstance(value, set | frozenset):
         for part in value:
-            is_member = type(part) is int and isinstance(value, set | frozenset)
-            yield (part, path, role or "a member of ") if is_member else (part, inner, role)
+            yield part, path, role or "a member of "
+    elif isinstance(value, list | tuple | deque):
+        for part in value:
+            yield part, inner, role
 
 
 def _entries(table: AnyTable, path: str, keys: Iterable[Any]) -> Iterator[list[_Part]]:
