@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ast
 import builtins
 import dataclasses
 import inspect
@@ -31,19 +32,30 @@ def hints_of(cls: type, owner: type, function: Any) -> dict[str, Any]:
     scope = {owner.__name__: owner, **vars(owner)}
     names = {name: each for name, each in scope.items() if name not in module and not hasattr(builtins, name)}
     names |= nested | type_parameters(owner, inner)
+    values = {name for name, each in names.items() if each is None or isinstance(each, str) or _is_member(each)}
     bound = bindings_by_base(cls).get(owner, {})
 
     hints = {}
     for name, annotation in _annotations_of(function).items():
         holder = types.SimpleNamespace(__annotations__={name: annotation})
         try:
-            hint = typing.get_type_hints(holder, module, names, include_extras=True)[name]
+            # A method or a default may be an argument, as in AfterValidator(check), but it is never a type.
+            hidden = values - _names_in_calls(annotation)
+            visible = {key: each for key, each in names.items() if key not in hidden}
+            hint = typing.get_type_hints(holder, module, visible, include_extras=True)[name]
             hints[name] = substitute(hint, bound)
         except NameError as error:
             hints[name] = Unresolved(error)
         except Exception as error:  # noqa: BLE001 - an annotation may be any expression, or prose
             hints[name] = Unresolved(TypeError(f"{name} has an unsupported type hint: {error}"))
     return hints
+
+
+def _names_in_calls(annotation: object) -> set[str]:
+    if not isinstance(annotation, str):
+        return set()
+    calls = [node for node in ast.walk(ast.parse(annotation.strip())) if isinstance(node, ast.Call)]
+    return {node.id for call in calls for node in ast.walk(call) if isinstance(node, ast.Name)}
 
 
 def _annotations_of(function: Any) -> dict[str, Any]:

@@ -130,7 +130,7 @@ class Sender:
             return key
         if type(key) is tuple and self.serializer_id == MSGPACK:  # The receiver makes a tuple of a list that is a key.
             return tuple(self._key(item, place.item_at(at)) for at, item in enumerate(key))
-        if type(key) is tuple and self.serializer_id == JSON:
+        if isinstance(key, tuple | frozenset) and self.serializer_id == JSON:
             return key  # No hint would help, and the serializer refuses it.
         prepared = self._hashable(key, place)
         if self.serializer_id == JSON and type(prepared) is not str and not place.takes_any:
@@ -266,8 +266,9 @@ def advice(error: WouldChange, value: object, example: str) -> str:
     with contextlib.suppress(RecursionError):  # The value may also contain itself.
         if hint := hint_for(value):
             return f"add `{example.format(hint)}`"
-    if hint := hint_for(error.part):
-        return f"add `{example.format('...')}` with a type in which this part is {hint}, such as a TypedDict"
+    with contextlib.suppress(RecursionError):
+        if hint := hint_for(error.part):
+            return f"add `{example.format('...')}` with a type in which this part is {hint}, such as a TypedDict"
     return "send plain data or a dataclass in its place"
 
 

@@ -224,6 +224,18 @@ def test_a_value_that_also_contains_itself_gets_the_same_refusal(client):
         pytest.raises(pc.InvalidArgument, proxy.take, value).match("Decimal would not arrive equal")
 
 
+def test_a_refused_part_that_contains_itself_gets_the_same_refusal(client):
+    value = {"__class__": "x"}
+    value["me"] = value
+    with pytest.raises(Pyro5.errors.SerializeError, match="the event was not published"):
+        client.publish("cyclic", value)
+
+
+def test_no_hint_is_advised_for_a_key_that_json_cannot_have(client):
+    with hinted(client, NO_HINT, serializer="json") as (proxy, _):
+        pytest.raises(Exception, proxy.take, {frozenset({1}): 3}).match("keys must be str")
+
+
 def test_a_server_does_not_keep_the_unknown_keywords_of_its_callers(client):
     class Service:
         def count(self, tags: list[str], **more):
@@ -438,6 +450,30 @@ def test_a_hint_as_text_finds_the_names_of_its_class(client):
 
     with lone_server(Service()) as daemon:
         assert client.proxy(daemon.uri, Service).total([Decimal(1), Decimal(2)]) == 3
+
+
+@pytest.mark.parametrize("member", [None, "today", lambda self: 1, property(lambda self: 1)])
+def test_a_member_of_the_class_does_not_stand_in_for_a_missing_type(member):
+    class Service:
+        day = member
+
+        def book(self, when: "day"): ...  # noqa: UP037
+
+    with pytest.raises(Exception, match="name 'day' is not defined"), lone_server(Service()):
+        pass
+
+
+def test_a_hint_as_text_finds_a_validator_of_its_class(client):
+    class Service:
+        @staticmethod
+        def shout(text):
+            return text.upper()
+
+        def greet(self, name: "typing.Annotated[str, pydantic.AfterValidator(shout)]"):  # noqa: UP037
+            return name
+
+    with lone_server(pc.typed(Service)()) as daemon:
+        assert client.proxy(daemon.uri).greet("bo") == "BO"
 
 
 def test_marshal_has_sets_and_tuples_of_its_own():
