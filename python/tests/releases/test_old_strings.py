@@ -125,6 +125,7 @@ def test_refusal_names_the_place_and_the_remedies_but_not_the_value(history):
         ("Literal[Color.RED]", "Color.RED", "self.other = user", "Wallet.other is"),
         ("Plan", "Plan.PRO", "self.cents[user] = None", "a key of Wallet.cents is"),
         ("Plan", "Plan.PRO", "self.other = set([('bo', user)])", "a member of Wallet.other is"),
+        ("Plan", "Plan.PRO", "pair = (0, user); self.other = [pair, set([pair])]", "a member of Wallet.other[...] is"),
         ("Right", "Right.READ | Right.WRITE", "self.other = set([user])", "a member of Wallet.other is"),
         ("IPv4Address", "'10.0.0.1'", "self.other = user", "Wallet.other is"),
         ("IPv6Network", "'fe80::/64'", "self.other = user", "Wallet.other is"),

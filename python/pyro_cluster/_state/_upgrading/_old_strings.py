@@ -56,7 +56,8 @@ class OldStrings:
             due = {id(table): self._arrived.get(number, ()) for number, table in tables.items()}
         name = type(obj).__qualname__
         saved = [part for part in _parts(obj, name, "") if part[1].removeprefix(f"{name}.") not in local]
-        for text, path, role in _strings(saved, {id(obj): obj}, due):
+        seen = {(id(obj), has_role): obj for has_role in (False, True)}
+        for text, path, role in _strings(saved, seen, due):
             if cls := self._class_of(text):
                 self._refusals.refuse(type(obj), self._refusal(cls, f"{role}{path}"))
                 break
@@ -95,7 +96,7 @@ def _test_for(cls: Any) -> Callable[[Any], bool] | None:
 
 
 def _strings(
-    parts: Iterable[_Part], seen: dict[int, object], due: Mapping[int, Iterable[Any]]
+    parts: Iterable[_Part], seen: dict[tuple[int, bool], object], due: Mapping[int, Iterable[Any]]
 ) -> Iterator[tuple[str | int, str, str]]:
     """Yield the strings in some parts, and the integers that are keys or members of sets.
 
@@ -104,10 +105,11 @@ def _strings(
     stack = [iter(parts)]
     while stack:
         for value, path, role in stack[-1]:
+            visit = id(value), bool(role)  # A tuple that was searched in a list may also be a key.
             if type(value) is str or (type(value) is int and role):  # Any counter would pass for a value of an enum.
                 yield value, path, role
-            elif not (is_scalar(value) or id(value) in seen or issubclass(type(value), _OPAQUE)):
-                seen[id(value)] = value
+            elif not (is_scalar(value) or visit in seen or issubclass(type(value), _OPAQUE)):
+                seen[visit] = value
                 if type(value) is Table:
                     for entry in _entries(value, path, due.get(id(value), value)):
                         yield from _strings(entry, {}, due)  # Each entry is freed before the next one is loaded.
