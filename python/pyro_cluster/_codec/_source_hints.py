@@ -32,14 +32,14 @@ def hints_of(cls: type, owner: type, function: Any) -> dict[str, Any]:
     scope = {owner.__name__: owner, **vars(owner)}
     names = {name: each for name, each in scope.items() if name not in module and not hasattr(builtins, name)}
     names |= nested | type_parameters(owner, inner)
-    values = {name for name, each in names.items() if each is None or isinstance(each, str) or _is_member(each)}
+    values = {name for name, each in names.items() if each is None or _is_member(each)}
     bound = bindings_by_base(cls).get(owner, {})
 
     hints = {}
     for name, annotation in _annotations_of(function).items():
         holder = types.SimpleNamespace(__annotations__={name: annotation})
         try:
-            # A method or a default may be an argument, as in AfterValidator(check), but it is never a type.
+            # A method or None may be an argument, as in AfterValidator(check), but it is never a type.
             hidden = values - _names_in_calls(annotation)
             visible = {key: each for key, each in names.items() if key not in hidden}
             hint = typing.get_type_hints(holder, module, visible, include_extras=True)[name]

@@ -233,7 +233,7 @@ def test_a_refused_part_that_contains_itself_gets_the_same_refusal(client):
 
 def test_no_hint_is_advised_for_a_key_that_json_cannot_have(client):
     with hinted(client, NO_HINT, serializer="json") as (proxy, _):
-        pytest.raises(Exception, proxy.take, {frozenset({1}): 3}).match("keys must be str")
+        pytest.raises(TypeError, proxy.take, {frozenset({1}): 3}).match("keys must be str")
 
 
 def test_a_server_does_not_keep_the_unknown_keywords_of_its_callers(client):
@@ -441,18 +441,19 @@ def test_hints_are_read_as_python_has_them(client):
 def test_a_hint_as_text_finds_the_names_of_its_class(client):
     class Service:
         Prices = list[Decimal]
+        DOC = "the sum"
 
         @classmethod
         def create(cls) -> "Service": ...  # noqa: UP037
 
-        def total(self, prices: "Prices") -> "Decimal":  # noqa: UP037
+        def total(self, prices: "Prices") -> "typing.Annotated[Decimal, DOC]":  # noqa: UP037
             return sum(prices)
 
     with lone_server(Service()) as daemon:
         assert client.proxy(daemon.uri, Service).total([Decimal(1), Decimal(2)]) == 3
 
 
-@pytest.mark.parametrize("member", [None, "today", lambda self: 1, property(lambda self: 1)])
+@pytest.mark.parametrize("member", [None, lambda self: 1, property(lambda self: 1)])
 def test_a_member_of_the_class_does_not_stand_in_for_a_missing_type(member):
     class Service:
         day = member
