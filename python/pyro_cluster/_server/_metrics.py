@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import copy
 import itertools
 from collections.abc import Iterator
 
@@ -31,8 +30,9 @@ class _ServerCollector(Collector):
 
     def collect(self) -> Iterator[Metric]:
         STATS.catch_up()
-        with STATS.lock:
-            methods, connections = copy.deepcopy(STATS.methods), STATS.connections.copy()
+        with STATS.lock:  # Calls and handshakes wait meanwhile, so copy.deepcopy would be too slow.
+            methods = {key: stats.copy() for key, stats in STATS.methods.items()}
+            connections = STATS.connections.copy()
         labels = ["object", "method"]
         calls = CounterMetricFamily("pyro_server_calls", "Answered calls, by outcome.", labels=[*labels, "outcome"])
         durations = HistogramMetricFamily(

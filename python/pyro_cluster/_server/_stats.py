@@ -36,6 +36,12 @@ class MethodStats:
         self.received += received
         self.sent += sent
 
+    def copy(self) -> MethodStats:
+        twin = MethodStats.__new__(MethodStats)
+        twin.outcomes, twin.buckets = self.outcomes.copy(), self.buckets.copy()
+        twin.seconds, twin.received, twin.sent = self.seconds, self.received, self.sent
+        return twin
+
 
 class Totals:
     """The calls of one server. Threads share it without a lock, and may lose a count."""
