@@ -9,6 +9,7 @@ import pytest
 import runtimes
 from fast_paths import without_fast_path
 from pyro_cluster._pytest_plugin import local_cluster  # noqa: F401 (the package is not installed)
+from pyro_cluster._server._stats import STATS
 from pyro_cluster.testing import LocalCluster
 
 ROOT = Path(__file__).parents[2]
@@ -47,6 +48,14 @@ def way(request):
         if request.config.getoption("--slow-path"):
             without_fast_path(monkeypatch, "client", "server")
         yield
+
+
+@pytest.fixture(autouse=True, scope="module")
+def no_earlier_metrics():
+    """Counters outlive their servers. With those of all earlier files, each scrape in a test would take seconds."""
+    STATS.catch_up()
+    with STATS.lock:
+        STATS.methods.clear()
 
 
 @pytest.fixture(scope="session")
