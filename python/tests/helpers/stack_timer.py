@@ -4,9 +4,10 @@ pytest's own ``faulthandler_timeout`` reads the stacks without holding the GIL, 
 timer is safe, but stays silent while an extension holds the GIL.
 """
 
-import faulthandler
 import os
+import sys
 import threading
+import traceback
 
 import pytest
 
@@ -48,6 +49,10 @@ def pytest_runtest_protocol(item):
 
 
 def _print_stacks(item, seconds):
-    stderr = item.config.stash[_STDERR]
-    os.write(stderr, f"\n{item.nodeid} has run for {seconds:g} s\n".encode())
-    faulthandler.dump_traceback(stderr)
+    """``faulthandler`` is no use here: it stops at the first thread that has just ended."""
+    names = {thread.ident: thread.name for thread in threading.enumerate()}
+    lines = [f"\n{item.nodeid} has run for {seconds:g} s\n"]
+    for ident, frame in sys._current_frames().items():
+        lines += [f"\nThread {names.get(ident, ident)}:\n", *traceback.format_stack(frame)]
+    with open(item.config.stash[_STDERR], "w", closefd=False) as stderr:
+        stderr.writelines(lines)
