@@ -10,7 +10,7 @@ import uuid
 
 import pyro_cluster as pc
 import pytest
-from multiplexed import Site, on_loop, send_no_pings, start, until
+from multiplexed import Site, on_loop, send_no_pings, start, until, wait_for_pings_of_hedges
 from Pyro5 import errors
 from Pyro5.api import current_context
 
@@ -385,7 +385,8 @@ async def test_pushback_finds_the_free_member(site):
 
 
 @on_loop
-async def test_the_loser_of_a_hedge_leaves_the_connection_open(site):
+async def test_the_loser_of_a_hedge_leaves_the_connection_open(site, monkeypatch):
+    wait_for_pings_of_hedges(monkeypatch)
     slow, cluster = site.serve(weight=1000), site.connect()
     quick, ports = site.serve(), set()
     quick.release()

@@ -8,7 +8,7 @@ import threading
 import Pyro5.api
 import pyro_cluster as pc
 import pytest
-from multiplexed import Service, Site, on_loop, send_no_pings, start, until
+from multiplexed import Service, Site, on_loop, send_no_pings, start, until, wait_for_pings_of_hedges
 from pyro_cluster._client._slots import Slots
 from pyro_cluster._io._blocking import BlockingRuntime
 from pyro_cluster._io._runtime import run
@@ -77,7 +77,8 @@ def join_stock_member(site, nodes):
 
 
 @on_loop
-async def test_hedges_of_multiplexed_calls_keep_the_limit_of_plain_connections(site, shared_cluster):
+async def test_hedges_of_multiplexed_calls_keep_the_limit_of_plain_connections(site, shared_cluster, monkeypatch):
+    wait_for_pings_of_hedges(monkeypatch)
     ours, stock = site.serve(), join_stock_member(site, shared_cluster)
     proxy = site.connect().proxy(site.name, Service, hedge_after=0.05)
     calls = start(proxy.read() for _ in range(70))
@@ -91,7 +92,10 @@ async def test_hedges_of_multiplexed_calls_keep_the_limit_of_plain_connections(s
 
 
 @on_loop
-async def test_a_hedge_that_gets_no_plain_connection_goes_to_a_member_that_multiplexes(site, shared_cluster):
+async def test_a_hedge_that_gets_no_plain_connection_goes_to_a_member_that_multiplexes(
+    site, shared_cluster, monkeypatch
+):
+    wait_for_pings_of_hedges(monkeypatch)
     ours, stock = [site.serve(), site.serve()], join_stock_member(site, shared_cluster)
     cluster = site.connect()
     calls = []

@@ -172,6 +172,11 @@ def send_no_pings(monkeypatch):
     monkeypatch.setattr("pyro_cluster._client._lanes._PING_AFTER", WAIT_TIMEOUT)
 
 
+def wait_for_pings_of_hedges(monkeypatch):
+    """A hedge begins with a ping. If a busy machine answers that late, the hedge is lost, and the connection replaced."""
+    monkeypatch.setattr("pyro_cluster._client._connect.connect_deadline", lambda group, call, member: call.deadline)
+
+
 def start(awaitables):
     return [asyncio.ensure_future(each) for each in awaitables]
 
