@@ -120,10 +120,14 @@ def test_large_arrays_between_versions(released_end):
 STREAMS = """
 import json, pyro_cluster as pc
 streams = [pc.connect(timeout=60).proxy("model").generate() for _ in range(8)]
-try:
-    pc.connect(timeout=2).proxy("model").generate()
-except pc.NotExecuted:
-    print(json.dumps(sorted(next(stream) for stream in streams)))
+for _ in range(10):
+    try:
+        pc.connect(timeout=2).proxy("model").generate()
+    except pc.OutcomeUnknown:
+        continue  # The second server has only 20 ms for its refusal, which a busy machine can miss.
+    except pc.NotExecuted:
+        print(json.dumps(sorted(next(stream) for stream in streams)))
+    break
 """
 
 
