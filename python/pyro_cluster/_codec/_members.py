@@ -24,6 +24,7 @@ from ._shapes._unions import leaves_of_union
 from ._signature import Signature, Unservable
 from ._source_hints import hints_of
 from ._typing import OPT_OUT, Typing
+from ._variadic import unpacked
 
 _PROPERTY = Parameter("property", Parameter.POSITIONAL_ONLY)  # A property's name is sent as the first argument.
 _VALUE = Parameter("value", Parameter.POSITIONAL_ONLY)
@@ -117,7 +118,7 @@ def _method_signature(cls: type, name: str, mode: Typing) -> Signature:
 
 def _method_of(cls: type, name: str, owner: type) -> Method:
     function = getattr(owner, name)
-    parameters, hints = _describe_method(cls, name, owner)
+    parameters, hints = unpacked(*_describe_method(cls, name, owner))
     applies_markers_itself = _pydantic.validates_calls(function)
     markers = {each.name: each.default for each in parameters if is_marker(each.default) and not applies_markers_itself}
     is_oneway = getattr(function, "_pyroOneway", False)

@@ -28,15 +28,20 @@ def empty_record(cls: Any) -> Record | None:
         return Dataclass(cls)
     if hasattr(cls, "__attrs_attrs__"):
         return AttrsClass(cls)
-    if issubclass(cls, dict) and hasattr(cls, "__total__"):
+    if is_typed_dict(cls):
         return TypedDict(cls)
     if issubclass(cls, tuple) and hasattr(cls, "_fields"):
         return Positional(cls)
     return None
 
 
+def is_typed_dict(cls: object) -> bool:
+    """Unlike ``typing.is_typeddict``, this also knows those of typing_extensions."""
+    return isinstance(cls, type) and issubclass(cls, dict) and hasattr(cls, "__total__")
+
+
 def of_record(hint: Any, record: Record, resolve: Resolve, constrain: Constrain) -> list[Field]:
-    hints = _hints_of_fields(hint)
+    hints = hints_of_fields(hint)
     fields = _declared_fields(hints, record, resolve)
     for field in fields:
         field.is_excluded = not isinstance(record, Positional) and _is_excluded(
@@ -81,7 +86,7 @@ def _declared_fields(hints: dict[str, Any], record: Record, resolve: Resolve) ->
     return [Field(name, shape(name), name not in defaults, default=defaults.get(name, MISSING)) for name in cls._fields]
 
 
-def _hints_of_fields(hint: Any) -> dict[str, Any]:
+def hints_of_fields(hint: Any) -> dict[str, Any]:
     """Return the hint of each field, with the type arguments of its declaring class filled in."""
     cls, bindings = get_origin(hint) or hint, bindings_by_base(hint)
     # A TypedDict copies the annotations of its bases, so there the last class that has a name has declared it.

@@ -1,0 +1,103 @@
+"""Hints that describe all of ``*args`` or ``**kwargs`` together."""
+
+import datetime as dt
+import functools
+from decimal import Decimal
+from typing import NotRequired, ReadOnly, Required, TypedDict, Unpack
+
+import pyro_cluster as pc
+import pytest
+from lone_server import lone_server
+from typed_service import TIMEOUT
+
+PRICE, DAY = Decimal("2.50"), dt.date(2027, 1, 2)
+
+
+class Options[T](TypedDict, total=False):
+    count: Required[int]
+    price: NotRequired[Decimal]
+    until: ReadOnly[T]
+
+
+def with_user(method):
+    @functools.wraps(method)
+    def wrapper(self, token, *args, **kwargs):
+        return method(self, token.upper(), *args, **kwargs)
+
+    return wrapper
+
+
+def shop_class():
+    class Shop:
+        def keywords(self, **options: Unpack[Options[dt.date]]):
+            return repr(options)
+
+        @with_user
+        def decorated(self, user: str, **options: Unpack[Options[dt.date]]):
+            return repr((user, options))
+
+        def any_number(self, *prices: *tuple[Decimal, ...]):
+            return repr(prices)
+
+        def by_position(self, name: str, *values: Unpack[tuple[Decimal, dt.date]]):  # noqa: UP044
+            return repr((name, *values))
+
+        def any_types[*Ts](self, *values: *Ts):
+            return repr(values)
+
+        def any_call[**P](self, *args: P.args, **kwargs: P.kwargs):
+            return repr((args, kwargs))
+
+    return Shop
+
+
+@pytest.fixture(params=["undecorated", "typed"])
+def cls(request):
+    return pc.typed(shop_class()) if request.param == "typed" else shop_class()
+
+
+@pytest.fixture
+def client(shared_cluster):
+    with pc.connect(shared_cluster.address, timeout=TIMEOUT) as cluster:
+        yield cluster
+
+
+@pytest.mark.parametrize(
+    ("method", "args", "kwargs"),
+    [
+        ("keywords", (), {}),
+        ("keywords", (), {"count": 1, "price": PRICE, "until": DAY, "other": "2.50"}),
+        ("decorated", ("ann",), {"count": 1, "price": PRICE}),
+        ("any_number", (PRICE, PRICE), {}),
+        ("by_position", ("tea", PRICE, DAY), {}),
+        ("any_types", (1, "a"), {}),
+        ("any_call", (1,), {"name": "a"}),
+    ],
+)
+def test_each_argument_arrives_equal(client, cls, method, args, kwargs):
+    expected = getattr(cls(), method)(*args, **kwargs)
+    with lone_server(cls()) as daemon:
+        for proxy in client.proxy(daemon.uri, cls), client.proxy(daemon.uri):
+            assert getattr(proxy, method)(*args, **kwargs) == expected
+
+
+def test_a_wrong_keyword_is_named(client, cls):
+    with lone_server(cls()) as daemon, pytest.raises(TypeError, match="argument price"):
+        client.proxy(daemon.uri).keywords(price="cheap")
+
+
+def test_an_override_inherits_the_keywords(client, cls):
+    class Logged(cls):
+        def keywords(self, **kwargs):
+            return super().keywords(**kwargs)
+
+    with lone_server(Logged()) as daemon:
+        assert client.proxy(daemon.uri, Logged).keywords(price=PRICE) == repr({"price": PRICE})
+
+
+def test_a_value_that_no_hint_describes_is_refused(client):
+    cls = shop_class()
+    with lone_server(cls()) as daemon:
+        shop = client.proxy(daemon.uri, cls)
+        pytest.raises(pc.InvalidArgument, shop.keywords, other=PRICE).match("Decimal would not arrive equal")
+        pytest.raises(pc.InvalidArgument, shop.any_types, PRICE).match("Decimal would not arrive equal")
