@@ -39,8 +39,8 @@ def hints_of(cls: type, owner: type, function: Any) -> dict[str, Any]:
     for name, annotation in _annotations_of(function).items():
         holder = types.SimpleNamespace(__annotations__={name: annotation})
         try:
-            # A method or None may be an argument, as in AfterValidator(check), but it is never a type.
-            hidden = values - _names_in_calls(annotation)
+            # A method or None may be an argument or a mark, as in AfterValidator(check), but it is never a type.
+            hidden = values - _names_of_values(annotation if isinstance(annotation, str) else repr(annotation))
             visible = {key: each for key, each in names.items() if key not in hidden}
             hint = typing.get_type_hints(holder, module, visible, include_extras=True)[name]
             hints[name] = substitute(hint, bound)
@@ -51,17 +51,30 @@ def hints_of(cls: type, owner: type, function: Any) -> dict[str, Any]:
     return hints
 
 
-def _names_in_calls(annotation: object) -> set[str]:
-    if not isinstance(annotation, str):
+def _names_of_values(annotation: str) -> set[str]:
+    """Return the names within calls and within the marks of Annotated, also where they are quoted."""
+    try:
+        nodes = list(ast.walk(ast.parse(annotation.strip())))
+    except SyntaxError:  # such as the text of a Literal
         return set()
-    calls = [node for node in ast.walk(ast.parse(annotation.strip())) if isinstance(node, ast.Call)]
-    return {node.id for call in calls for node in ast.walk(call) if isinstance(node, ast.Name)}
+    values: list[ast.expr] = []
+    names = set[str]()
+    for node in nodes:
+        match node:
+            case ast.Call():
+                values.append(node)
+            case ast.Subscript(slice=ast.Tuple(elts=[_, *marks])) if ast.unparse(node.value).endswith("Annotated"):
+                values += marks
+            case ast.Constant(value=str(quoted)):
+                names |= _names_of_values(quoted)
+    return names | {node.id for value in values for node in ast.walk(value) if isinstance(node, ast.Name)}
 
 
 def _annotations_of(function: Any) -> dict[str, Any]:
-    """Evaluate annotations without the methods of their class, as in ``def list(self) -> list[str]``.
+    """Evaluate annotations without the members of their class, as in ``def list(self) -> list[str]``.
 
     Python defers an annotation until it is needed. By then the class's body has the method, which hides the type.
+    So does an attribute such as ``date = None``.
     """
     annotate: Any = getattr(function, "__annotate__", None)
     variables = annotate.__code__.co_freevars if type(annotate) is types.FunctionType else ()
@@ -71,6 +84,7 @@ def _annotations_of(function: Any) -> dict[str, Any]:
     body = cells["__classdict__"].cell_contents
     outer = {*annotate.__globals__, *annotate.__builtins__, *variables}
     hiding = {key for key in (*annotate.__code__.co_names, *variables) if key in outer and _is_member(body.get(key))}
+    hiding |= {key for key, each in body.items() if each is None and isinstance(annotate.__globals__.get(key), type)}
     if not hiding:
         return get_annotations(function, format=Format.FORWARDREF)
     cells["__classdict__"] = types.CellType({key: each for key, each in body.items() if key not in hiding})

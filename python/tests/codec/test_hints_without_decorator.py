@@ -464,17 +464,32 @@ def test_a_member_of_the_class_does_not_stand_in_for_a_missing_type(member):
         pass
 
 
-def test_a_hint_as_text_finds_a_validator_of_its_class(client):
+def test_an_attribute_that_is_none_does_not_hide_a_type(client):
+    module = {"date": dt.date}
+    exec("class Service:\n date = None\n def book(self, when: date): return repr(when)", module)  # noqa: S102
+    with lone_server(module["Service"]()) as daemon:
+        assert client.proxy(daemon.uri).book(DAY) == client.proxy(daemon.uri, module["Service"]).book(DAY) == repr(DAY)
+
+
+SHOUTED = "typing.Annotated[str, pydantic.AfterValidator(shout)]"
+
+
+@pytest.mark.parametrize(
+    "hint", [list[SHOUTED], f"list[{SHOUTED}]", f"list[{SHOUTED!r}]", f"typing.Annotated[list[{SHOUTED}], UNIT]"]
+)
+def test_a_hint_as_text_finds_a_validator_of_its_class(client, hint):
     class Service:
+        UNIT = None
+
         @staticmethod
         def shout(text):
             return text.upper()
 
-        def greet(self, name: "typing.Annotated[str, pydantic.AfterValidator(shout)]"):  # noqa: UP037
-            return name
+        def greet(self, names: hint):
+            return names
 
     with lone_server(pc.typed(Service)()) as daemon:
-        assert client.proxy(daemon.uri).greet("bo") == "BO"
+        assert client.proxy(daemon.uri).greet(["bo"]) == ["BO"]
 
 
 def test_marshal_has_sets_and_tuples_of_its_own():
