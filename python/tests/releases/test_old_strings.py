@@ -34,6 +34,10 @@ Word = enum.StrEnum("Word", dict(RED="red"))
 class Record:
     owner: object
 
+class Job:
+    def __init__(self):
+        self.attempts = 1
+
 class Model(pydantic.BaseModel):
     red: object
 
@@ -156,6 +160,7 @@ def test_hint_of_a_setter_counts(history):
         ("str", "str(ID)"),
         ("Word", "'red'"),
         ("Decimal", "'2.50'"),
+        ("Plan", "set([Job()])"),
         ("UUID", "[ID, ID.hex, '2027-05-01', self]"),
         ("datetime", "['2027-05-01', '2027-05-01 02:00:00']"),
         ("Color", "[Color.RED, Path('red'), Model(red=Decimal(1)), 'RED']"),
