@@ -3,7 +3,8 @@
 import datetime as dt
 import functools
 from decimal import Decimal
-from typing import NotRequired, ReadOnly, Required, TypedDict, Unpack
+from typing import Annotated, NotRequired, ReadOnly, Required, TypedDict, Unpack
+from zoneinfo import ZoneInfo
 
 import pyro_cluster as pc
 import pytest
@@ -39,9 +40,6 @@ def shop_class():
         def any_number(self, *prices: *tuple[Decimal, ...]):
             return repr(prices)
 
-        def by_position(self, name: str, *values: Unpack[tuple[Decimal, dt.date]]):  # noqa: UP044
-            return repr((name, *values))
-
         def any_types[*Ts](self, *values: *Ts):
             return repr(values)
 
@@ -69,7 +67,6 @@ def client(shared_cluster):
         ("keywords", (), {"count": 1, "price": PRICE, "until": DAY, "other": "2.50"}),
         ("decorated", ("ann",), {"count": 1, "price": PRICE}),
         ("any_number", (PRICE, PRICE), {}),
-        ("by_position", ("tea", PRICE, DAY), {}),
         ("any_types", (1, "a"), {}),
         ("any_call", (1,), {"name": "a"}),
     ],
@@ -93,6 +90,64 @@ def test_an_override_inherits_the_keywords(client, cls):
 
     with lone_server(Logged()) as daemon:
         assert client.proxy(daemon.uri, Logged).keywords(price=PRICE) == repr({"price": PRICE})
+
+
+def test_the_hint_of_an_override_wins_over_that_of_a_key(client, cls):
+    class Named(cls):
+        def keywords(self, *, price: str = "", until=None, **options):
+            return repr((price, until))
+
+    with lone_server(Named()) as daemon:
+        assert client.proxy(daemon.uri).keywords(price="2.50", until=DAY) == repr(("2.50", DAY))
+
+
+class Place(TypedDict):
+    zone: Annotated[NotRequired[ZoneInfo], "a mark"]
+
+
+def test_the_keys_of_an_override_win_over_the_hints_of_its_base(client):
+    class Base:
+        def move(self, *, zone: str = ""): ...
+
+    class Service(Base):
+        def move(self, **place: Unpack[Place]):
+            return repr(place)
+
+    with lone_server(Service()) as daemon:
+        assert client.proxy(daemon.uri).move(zone="UTC") == repr({"zone": ZoneInfo("UTC")})
+
+
+class Unreadable(TypedDict):
+    session: "Session"  # noqa: F821, UP037
+
+
+@pytest.mark.parametrize("options", [TypedDict("Mail", {"from": str}), Unreadable])
+def test_an_override_hides_keys_that_cannot_be_served(client, options):
+    class Base:
+        def send(self, **options: Unpack[options]): ...
+
+    class Service(Base):
+        def send(self, **kwargs):
+            return kwargs
+
+    with lone_server(Service()) as daemon:
+        assert client.proxy(daemon.uri, Service).send(to="bo") == {"to": "bo"}
+
+
+class Extra(TypedDict, extra_items=Decimal):
+    count: int
+
+
+def shares_a_name(self, price: str, /, **options: Unpack[Options[dt.date]]): ...
+def has_extra_items(self, **options: Unpack[Extra]): ...
+def by_position(self, *values: *tuple[Decimal, str]): ...
+
+
+@pytest.mark.parametrize("method", [shares_a_name, has_extra_items, by_position])
+def test_a_hint_that_could_reach_the_wrong_argument_stops_the_server(method):
+    service = type("Service", (), {"method": method})()
+    with pytest.raises(TypeError, match=r"Unpack\[.*typed\(False\)"), lone_server(service):
+        pass
 
 
 def test_a_value_that_no_hint_describes_is_refused(client):
