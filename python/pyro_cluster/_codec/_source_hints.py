@@ -40,7 +40,8 @@ def hints_of(cls: type, owner: type, function: Any) -> dict[str, Any]:
         holder = types.SimpleNamespace(__annotations__={name: annotation})
         try:
             # A method or None may be an argument or a mark, as in AfterValidator(check), but it is never a type.
-            hidden = values - _names_of_values(annotation if isinstance(annotation, str) else repr(annotation))
+            text = annotation if isinstance(annotation, str) else repr(annotation)
+            hidden = values - _names_of_values(ast.Constant(text))
             visible = {key: each for key, each in names.items() if key not in hidden}
             hint = typing.get_type_hints(holder, module, visible, include_extras=True)[name]
             hints[name] = substitute(hint, bound)
@@ -51,23 +52,25 @@ def hints_of(cls: type, owner: type, function: Any) -> dict[str, Any]:
     return hints
 
 
-def _names_of_values(annotation: str) -> set[str]:
+def _names_of_values(node: ast.AST) -> set[str]:
     """Return the names within calls and within the marks of Annotated, also where they are quoted."""
-    try:
-        nodes = list(ast.walk(ast.parse(annotation.strip())))
-    except SyntaxError:  # such as the text of a Literal
-        return set()
-    values: list[ast.expr] = []
-    names = set[str]()
-    for node in nodes:
-        match node:
-            case ast.Call():
-                values.append(node)
-            case ast.Subscript(slice=ast.Tuple(elts=[_, *marks])) if ast.unparse(node.value).endswith("Annotated"):
-                values += marks
-            case ast.Constant(value=str(quoted)):
-                names |= _names_of_values(quoted)
-    return names | {node.id for value in values for node in ast.walk(value) if isinstance(node, ast.Name)}
+    match node:
+        case ast.Constant(value=str(quoted)):
+            try:
+                return _names_of_values(ast.parse(quoted.strip()))
+            except SyntaxError:  # Not every repr() is an expression.
+                return set()
+        case ast.Call() if ast.unparse(node.func) != "ForwardRef":
+            return _names_in(node)
+        case ast.Subscript(slice=ast.Tuple(elts=[first, *marks])) if ast.unparse(node.value).endswith("Annotated"):
+            return _names_of_values(first).union(*map(_names_in, marks))
+        case ast.Subscript() if ast.unparse(node.value).endswith("Literal"):
+            return set()
+    return set[str]().union(*map(_names_of_values, ast.iter_child_nodes(node)))
+
+
+def _names_in(node: ast.AST) -> set[str]:
+    return {each.id for each in ast.walk(node) if isinstance(each, ast.Name)}
 
 
 def _annotations_of(function: Any) -> dict[str, Any]:

@@ -471,6 +471,13 @@ def test_an_attribute_that_is_none_does_not_hide_a_type(client):
         assert client.proxy(daemon.uri).book(DAY) == client.proxy(daemon.uri, module["Service"]).book(DAY) == repr(DAY)
 
 
+def test_the_text_of_a_literal_is_not_parsed(client, recwarn):
+    with hinted(client, typing.Literal["12in", "1or2"]) as (proxy, slot):
+        proxy.take("12in")
+    assert slot == ["12in"]
+    assert SyntaxWarning not in [each.category for each in recwarn]
+
+
 SHOUTED = "typing.Annotated[str, pydantic.AfterValidator(shout)]"
 
 

@@ -122,7 +122,8 @@ def _strings(
 
 def _parts(value: Any, path: str, role: str) -> Iterator[_Part]:
     """Yield the direct parts of a value. Those of a key have the path of its mapping."""
-    if type(value).__hash__ is object.__hash__:  # As a key, it is found by its identity, whatever it holds.
+    cls: Any = type(value)
+    if cls.__hash__ is object.__hash__:  # As a key, it is found by its identity, whatever it holds.
         role = ""
     for name, part in held_values(value).items():
         yield part, path if role else f"{path}.{name}", role
