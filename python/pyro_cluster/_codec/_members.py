@@ -24,7 +24,7 @@ from ._shapes._unions import leaves_of_union
 from ._signature import Signature, Unservable
 from ._source_hints import hints_of
 from ._typing import OPT_OUT, Typing
-from ._variadic import unpacked
+from ._variadic import hints_of_named_keys, unpacked
 
 _PROPERTY = Parameter("property", Parameter.POSITIONAL_ONLY)  # A property's name is sent as the first argument.
 _VALUE = Parameter("value", Parameter.POSITIONAL_ONLY)
@@ -205,6 +205,7 @@ def _describe_method(cls: type, name: str, owner: type) -> tuple[list[Parameter]
     for base in cls.__mro__[cls.__mro__.index(owner) :]:
         if name in vars(base) and callable(version := getattr(base, name)):
             own = hints_of(cls, base, version)
+            own = hints_of_named_keys(own, parameters) | own
             renamed = _renames(version, method) if own else {}
             unrelated = _variable_names(method) ^ _variable_names(version) if own else set()  # as args and *args
             hints = {renamed.get(key, key): hint for key, hint in own.items() if key not in unrelated} | hints

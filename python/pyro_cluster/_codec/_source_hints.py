@@ -20,6 +20,12 @@ class Unresolved:
 
     error: NameError | TypeError
 
+    @classmethod
+    def of(cls, name: str, error: Exception) -> Unresolved:
+        return cls(
+            error if isinstance(error, NameError) else TypeError(f"{name} has an unsupported type hint: {error}")
+        )
+
 
 def hints_of(cls: type, owner: type, function: Any) -> dict[str, Any]:
     """Return the hints of a function of a base, with the type arguments that the class has given that base."""
@@ -45,10 +51,8 @@ def hints_of(cls: type, owner: type, function: Any) -> dict[str, Any]:
             visible = {key: each for key, each in names.items() if key not in hidden}
             hint = typing.get_type_hints(holder, module, visible, include_extras=True)[name]
             hints[name] = substitute(hint, bound)
-        except NameError as error:
-            hints[name] = Unresolved(error)
         except Exception as error:  # noqa: BLE001 - an annotation may be any expression, or prose
-            hints[name] = Unresolved(TypeError(f"{name} has an unsupported type hint: {error}"))
+            hints[name] = Unresolved.of(name, error)
     return hints
 
 

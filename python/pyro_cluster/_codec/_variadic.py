@@ -5,6 +5,7 @@ Any that is not read here stays an ``Unpack``, which is refused as an unsupporte
 
 from __future__ import annotations
 
+import contextlib
 import keyword
 import typing
 from collections.abc import Mapping, Sequence
@@ -14,6 +15,8 @@ from typing import Any, NoExtraItems, ParamSpecArgs, ParamSpecKwargs, TypeVarTup
 from ._shapes._fields import hints_of_fields, is_typed_dict, qualifier_of
 from ._shapes._generics import annotated
 from ._source_hints import Unresolved
+
+_TAKE_KEYWORDS = Parameter.POSITIONAL_OR_KEYWORD, Parameter.KEYWORD_ONLY
 
 
 def unpacked(parameters: Sequence[Parameter], hints: Mapping[str, Any]) -> tuple[list[Parameter], dict[str, Any]]:
@@ -29,18 +32,35 @@ def unpacked(parameters: Sequence[Parameter], hints: Mapping[str, Any]) -> tuple
             del hints[each.name]
         elif each.kind is Parameter.VAR_POSITIONAL and get_origin(whole) is tuple and get_args(whole)[1:] == (...,):
             hints[each.name] = get_args(whole)[0]
-        elif each.kind is Parameter.VAR_KEYWORD and _has_only_named_keys(get_origin(whole) or whole):
+        elif each.kind is Parameter.VAR_KEYWORD and _unpacks_keys(hint):
             try:
-                keys = {key: _unqualified(field) for key, field in hints_of_fields(whole).items()}
-            except NameError as error:
-                hints[each.name] = Unresolved(error)
-                continue
-            if all(_can_be_parameter(key, parameters) for key in keys):
+                added = _further_keywords(_hints_of_keys(hint), parameters)
+            except Exception as error:  # noqa: BLE001 - an annotation may be any expression
+                hints[each.name] = Unresolved.of(each.name, error)
+            else:
                 del hints[each.name]
-                added = {key: keys[key] for key in keys if all(key != other.name for other in parameters)}
-                hints = keys | hints | added  # A base may have hinted an added name otherwise.
+                hints |= added
                 found[-1:] = [Parameter(key, Parameter.KEYWORD_ONLY, default=...) for key in added]
     return found, hints
+
+
+def hints_of_named_keys(hints: Mapping[str, Any], parameters: Sequence[Parameter]) -> dict[str, Any]:
+    """Return the hints of those keys of a method's ``**kwargs`` that an override names among its ``parameters``."""
+    keys: dict[str, Any] = {}
+    for hint in filter(_unpacks_keys, hints.values()):
+        with contextlib.suppress(Exception):  # unpacked() reports it, unless the override hides the keys.
+            keys = _hints_of_keys(hint)
+    return {each.name: keys[each.name] for each in parameters if each.kind in _TAKE_KEYWORDS and each.name in keys}
+
+
+def _unpacks_keys(hint: Any) -> bool:
+    whole = get_args(hint)[0] if get_origin(hint) is Unpack else None
+    cls = get_origin(whole) or whole
+    return is_typed_dict(cls) and getattr(cls, "__extra_items__", NoExtraItems) is NoExtraItems
+
+
+def _hints_of_keys(hint: Any) -> dict[str, Any]:
+    return {key: _unqualified(field) for key, field in hints_of_fields(get_args(hint)[0]).items()}
 
 
 def _unqualified(hint: Any) -> Any:
@@ -50,12 +70,12 @@ def _unqualified(hint: Any) -> Any:
     return _unqualified(get_args(hint)[0]) if qualifier_of(hint) and get_args(hint) else hint
 
 
-def _has_only_named_keys(cls: object) -> bool:
-    return is_typed_dict(cls) and getattr(cls, "__extra_items__", NoExtraItems) is NoExtraItems
-
-
-def _can_be_parameter(key: str, parameters: Sequence[Parameter]) -> bool:
-    """An override may name the key itself. But another parameter of that name would share the key's hint."""
-    takes_keyword = Parameter.POSITIONAL_OR_KEYWORD, Parameter.KEYWORD_ONLY
-    is_taken = any(each.name == key and each.kind not in takes_keyword for each in parameters)
-    return key.isidentifier() and not keyword.iskeyword(key) and not is_taken
+def _further_keywords(keys: Mapping[str, Any], parameters: Sequence[Parameter]) -> dict[str, Any]:
+    """Return the keys that the method does not name itself. Raise if one cannot become a parameter."""
+    kinds = {each.name: each.kind for each in parameters}
+    for key in keys:
+        if not key.isidentifier() or keyword.iskeyword(key):
+            raise TypeError(f"the key {key!r} of Unpack[...] cannot be the name of a parameter")
+        if kinds.get(key, Parameter.KEYWORD_ONLY) not in _TAKE_KEYWORDS:  # The two would share one hint.
+            raise TypeError(f"the key {key!r} of Unpack[...] has the name of a parameter, so rename that parameter")
+    return {key: hint for key, hint in keys.items() if key not in kinds}

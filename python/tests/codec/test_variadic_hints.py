@@ -101,6 +101,32 @@ def test_the_hint_of_an_override_wins_over_that_of_a_key(client, cls):
         assert client.proxy(daemon.uri).keywords(price="2.50", until=DAY) == repr(("2.50", DAY))
 
 
+def test_a_parameter_of_an_override_gets_the_nearest_hint_of_its_name(client):
+    class First:
+        def sell(self, *, price: str): ...
+
+    class Second(First):
+        def sell(self, **options: Unpack[Options[dt.date]]): ...
+
+    class Third(Second):
+        def sell(self, *, price=None, **kwargs):
+            return repr((price, kwargs))
+
+    with lone_server(Third()) as daemon:
+        assert client.proxy(daemon.uri).sell(price=PRICE, until=DAY) == repr((PRICE, {"until": DAY}))
+
+
+def test_a_generic_base_keeps_the_star_of_a_tuple(client):
+    class Base[T]:
+        def add(self, *values: *tuple[T, ...]):
+            return repr(values)
+
+    class Prices(Base[Decimal]): ...
+
+    with lone_server(Prices()) as daemon:
+        assert client.proxy(daemon.uri, Prices).add(PRICE, PRICE) == repr((PRICE, PRICE))
+
+
 class Place(TypedDict):
     zone: Annotated[NotRequired[ZoneInfo], "a mark"]
 
@@ -121,7 +147,11 @@ class Unreadable(TypedDict):
     session: "Session"  # noqa: F821, UP037
 
 
-@pytest.mark.parametrize("options", [TypedDict("Mail", {"from": str}), Unreadable])
+class Misspelt(TypedDict):
+    day: "dt.Date"  # noqa: UP037
+
+
+@pytest.mark.parametrize("options", [TypedDict("Mail", {"from": str}), Unreadable, Misspelt])
 def test_an_override_hides_keys_that_cannot_be_served(client, options):
     class Base:
         def send(self, **options: Unpack[options]): ...

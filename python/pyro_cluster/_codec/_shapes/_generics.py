@@ -40,7 +40,8 @@ def substitute(hint: Any, bound: Bindings) -> Any:
     replaced = tuple(substitute(each, bound) for each in arguments)
     if replaced == arguments:
         return hint
-    return origin[replaced[0] if len(replaced) == 1 else replaced]
+    rebuilt = origin[replaced[0] if len(replaced) == 1 else replaced]
+    return next(iter(rebuilt)) if getattr(hint, "__unpacked__", False) else rebuilt  # Keep the star of *tuple[T, ...].
 
 
 def bindings_by_base(hint: Any) -> dict[type, Bindings]:
