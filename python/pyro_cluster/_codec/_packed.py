@@ -161,8 +161,6 @@ def kinds_in(level: Collection[Any], has_text_keys: bool = False) -> Kinds | Non
     for _ in range(_MAX_DEPTH):
         kinds = set(map(type, level))
         found |= kinds
-        if kinds <= SCALARS_AND_BYTES:
-            return found
         if not (kinds <= BUILTIN or all(map(is_converted, kinds - BUILTIN))):
             return None
         below: list[Any] = []

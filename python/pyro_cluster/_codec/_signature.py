@@ -138,7 +138,7 @@ class Signature:
         return Reader.PACKAGE if is_for_package or self._typing is Typing.STRICT else Reader.OTHER
 
     def _call_with_notes(self, member: Any, args: Sequence[Any], kwargs: Mapping[str, Any], notes: Notes) -> Any:
-        if notes.annotations and (names := notes.empty_arguments(self._name)):
+        if names := notes.empty_arguments(self._name):
             kwargs = self._parameters.with_empty_texts(len(args), kwargs, names)
         is_final = not notes.annotations and not kwargs and (not notes.has_texts or str not in map(type, args))
         if is_final and are_scalars(map(type, args)) and self._parameters.pass_as_they_are(args, kwargs):

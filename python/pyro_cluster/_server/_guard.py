@@ -177,8 +177,8 @@ class Guard:
 
     def denial_of_all(self, caller: Identity) -> PermissionError | None:
         """Return an error if the caller may use no member at all."""
-        policy = self._policy
-        if policy.is_open or not all(reasons := policy.denials(caller).values()):
+        reasons = self._policy.denials(caller).values()
+        if self._policy.is_open or not all(reasons):
             return None
         who = caller.name or "a caller without a name"
         reason = next(iter(reasons), "it has no methods")
