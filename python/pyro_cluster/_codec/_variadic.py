@@ -13,7 +13,7 @@ from inspect import Parameter
 from typing import Any, NoExtraItems, ParamSpecArgs, ParamSpecKwargs, TypeVarTuple, Unpack, get_args, get_origin
 
 from ._shapes._fields import hints_of_fields, is_typed_dict, qualifier_of
-from ._shapes._generics import annotated
+from ._shapes._generics import annotated, bindings_by_base
 from ._source_hints import Unresolved
 
 _TAKE_KEYWORDS = Parameter.POSITIONAL_OR_KEYWORD, Parameter.KEYWORD_ONLY
@@ -55,8 +55,9 @@ def hints_of_named_keys(hints: Mapping[str, Any], parameters: Sequence[Parameter
 
 def _unpacks_keys(hint: Any) -> bool:
     whole = get_args(hint)[0] if get_origin(hint) is Unpack else None
-    cls = get_origin(whole) or whole
-    return is_typed_dict(cls) and getattr(cls, "__extra_items__", NoExtraItems) is NoExtraItems
+    if not is_typed_dict(get_origin(whole) or whole):
+        return False
+    return all(getattr(base, "__extra_items__", NoExtraItems) is NoExtraItems for base in bindings_by_base(whole))
 
 
 def _hints_of_keys(hint: Any) -> dict[str, Any]:

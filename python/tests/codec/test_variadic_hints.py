@@ -168,12 +168,16 @@ class Extra(TypedDict, extra_items=Decimal):
     count: int
 
 
+class Inheriting(Extra): ...
+
+
 def shares_a_name(self, price: str, /, **options: Unpack[Options[dt.date]]): ...
 def has_extra_items(self, **options: Unpack[Extra]): ...
+def inherits_extra_items(self, **options: Unpack[Inheriting]): ...
 def by_position(self, *values: *tuple[Decimal, str]): ...
 
 
-@pytest.mark.parametrize("method", [shares_a_name, has_extra_items, by_position])
+@pytest.mark.parametrize("method", [shares_a_name, has_extra_items, inherits_extra_items, by_position])
 def test_a_hint_that_could_reach_the_wrong_argument_stops_the_server(method):
     service = type("Service", (), {"method": method})()
     with pytest.raises(TypeError, match=r"Unpack\[.*typed\(False\)"), lone_server(service):
