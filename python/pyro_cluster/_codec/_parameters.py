@@ -23,7 +23,7 @@ from ._source_hints import Unresolved
 from ._typing import OPT_OUT, Typing
 
 POSITIONAL = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
-_NAMED = (Parameter.KEYWORD_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
+NAMED = (Parameter.KEYWORD_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
 _MAX_CACHED_CALLS = 64  # the combinations of argument types that pass_as_they_are() remembers for one method
 
 
@@ -107,7 +107,7 @@ class Parameters:
         }
         self._positional = [each.name for each in parameters if each.kind in POSITIONAL]
         self._positional_hints = [self.by_name[name] for name in self._positional]
-        self._named = {each.name: self.by_name[each.name] for each in parameters if each.kind in _NAMED}
+        self._named = {each.name: self.by_name[each.name] for each in parameters if each.kind in NAMED}
         by_kind = {each.kind: self.by_name[each.name] for each in parameters}
         self._more_positional = by_kind.get(Parameter.VAR_POSITIONAL, self._unhinted)
         self._more_named = by_kind.get(Parameter.VAR_KEYWORD, self._unhinted)
@@ -185,7 +185,7 @@ class Parameters:
         for each in self._parameters:
             hint = self.by_name[each.name]
             may_be_supplied = isinstance(hint, Unsendable) or hint.is_left_to_pydantic
-            is_required = each.default is Parameter.empty and each.kind in (*POSITIONAL, *_NAMED)
+            is_required = each.default is Parameter.empty and each.kind in (*POSITIONAL, *NAMED)
             if each.name in given:
                 found += isinstance(hint, Unsendable)
             else:

@@ -25,6 +25,7 @@ from . import _pydantic
 from ._notes import Notes
 from ._serpent import restore_bytes
 from ._shapes._containers import ARRAYS, Entries, Items, Row
+from ._shapes._fields import is_typed_dict
 from ._shapes._leaves import Choice, Leaf, is_leaf_of, spells_a_float
 from ._shapes._plain import BYTES, SCALARS
 from ._shapes._record_kinds import TypedDict
@@ -85,7 +86,7 @@ class _Resolver(Resolver):
         try:
             return super().of_class(hint, cls, within_pydantic)
         except TypeError:
-            if not issubclass(cls, _ARRIVING) or hasattr(cls, "__total__"):
+            if not issubclass(cls, _ARRIVING) or is_typed_dict(cls):
                 raise
         return Unhinted()
 

@@ -22,9 +22,10 @@ class Unresolved:
 
     @classmethod
     def of(cls, name: str, error: Exception) -> Unresolved:
-        return cls(
-            error if isinstance(error, NameError) else TypeError(f"{name} has an unsupported type hint: {error}")
-        )
+        """Record why the hint of ``name`` failed. A NameError keeps its class, since it is excused less often."""
+        if isinstance(error, NameError):
+            return cls(error)
+        return cls(TypeError(f"{name} has an unsupported type hint: {error}"))
 
 
 def hints_of(cls: type, owner: type, function: Any) -> dict[str, Any]:

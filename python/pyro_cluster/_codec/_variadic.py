@@ -1,6 +1,6 @@
 """Reads the hints that describe all of ``*args`` or ``**kwargs`` together, such as ``Unpack[Options]``.
 
-Any that is not read here stays an ``Unpack``, which is refused as an unsupported hint.
+Forms that this module does not rewrite keep their ``Unpack``, and are refused as unsupported hints.
 """
 
 from __future__ import annotations
@@ -12,36 +12,24 @@ from collections.abc import Mapping, Sequence
 from inspect import Parameter
 from typing import Any, NoExtraItems, ParamSpecArgs, ParamSpecKwargs, TypeVarTuple, Unpack, get_args, get_origin
 
+from ._parameters import NAMED
 from ._shapes._fields import hints_of_fields, is_typed_dict, qualifier_of
 from ._shapes._generics import annotated, bindings_by_base
 from ._source_hints import Unresolved
 
-_TAKE_KEYWORDS = Parameter.POSITIONAL_OR_KEYWORD, Parameter.KEYWORD_ONLY
-
 
 def unpacked(parameters: Sequence[Parameter], hints: Mapping[str, Any]) -> tuple[list[Parameter], dict[str, Any]]:
-    """Return the parameters and hints of a method, as if each hint described one argument."""
-    found, hints = list(parameters), dict(hints)
+    """Return the parameters and hints of a method, rewritten so that each hint describes one argument."""
+    rewritten = dict(hints)
     for each in parameters:
         hint = hints.get(each.name)
-        if getattr(hint, "__unpacked__", False):  # This is *tuple[...], which would pass for a tuple.
-            hint = hints[each.name] = Unpack[tuple.__class_getitem__(get_args(hint))]
-        whole = get_args(hint)[0] if get_origin(hint) is Unpack else None
-
-        if isinstance(hint, ParamSpecArgs | ParamSpecKwargs) or isinstance(whole, TypeVarTuple):
-            del hints[each.name]
-        elif each.kind is Parameter.VAR_POSITIONAL and get_origin(whole) is tuple and get_args(whole)[1:] == (...,):
-            hints[each.name] = get_args(whole)[0]
-        elif each.kind is Parameter.VAR_KEYWORD and _unpacks_keys(hint):
-            try:
-                added = _further_keywords(_hints_of_keys(hint), parameters)
-            except Exception as error:  # noqa: BLE001 - an annotation may be any expression
-                hints[each.name] = Unresolved.of(each.name, error)
-            else:
-                del hints[each.name]
-                hints |= added
-                found[-1:] = [Parameter(key, Parameter.KEYWORD_ONLY, default=...) for key in added]
-    return found, hints
+        if each.kind is Parameter.VAR_KEYWORD and _unpacks_keys(hint):
+            return _with_keys_as_parameters(parameters, rewritten)
+        if _takes_any_types(hint):
+            del rewritten[each.name]
+        elif each.kind is Parameter.VAR_POSITIONAL and each.name in hints:
+            rewritten[each.name] = _hint_of_each_argument(hint)
+    return list(parameters), rewritten
 
 
 def hints_of_named_keys(hints: Mapping[str, Any], parameters: Sequence[Parameter]) -> dict[str, Any]:
@@ -50,18 +38,54 @@ def hints_of_named_keys(hints: Mapping[str, Any], parameters: Sequence[Parameter
     for hint in filter(_unpacks_keys, hints.values()):
         with contextlib.suppress(Exception):  # unpacked() reports it, unless the override hides the keys.
             keys = _hints_of_keys(hint)
-    return {each.name: keys[each.name] for each in parameters if each.kind in _TAKE_KEYWORDS and each.name in keys}
+    return {each.name: keys[each.name] for each in parameters if each.kind in NAMED and each.name in keys}
+
+
+def _within_unpack(hint: Any) -> Any:
+    """Return X for ``Unpack[X]`` or ``*X``, and None for any other hint."""
+    if get_origin(hint) is Unpack:
+        return get_args(hint)[0]
+    is_starred_tuple = getattr(hint, "__unpacked__", False)
+    return tuple.__class_getitem__(get_args(hint)) if is_starred_tuple else None
+
+
+def _takes_any_types(hint: Any) -> bool:
+    return isinstance(hint, ParamSpecArgs | ParamSpecKwargs) or isinstance(_within_unpack(hint), TypeVarTuple)
+
+
+def _hint_of_each_argument(hint: Any) -> Any:
+    """Return T for ``*args: *tuple[T, ...]``. Another starred tuple becomes an Unpack, or it would pass for a tuple."""
+    whole = _within_unpack(hint)
+    if whole is None:
+        return hint
+    has_any_length = get_origin(whole) is tuple and get_args(whole)[1:] == (...,)
+    return get_args(whole)[0] if has_any_length else Unpack[whole]
+
+
+def _with_keys_as_parameters(
+    parameters: Sequence[Parameter], hints: Mapping[str, Any]
+) -> tuple[list[Parameter], dict[str, Any]]:
+    """Replace ``**options: Unpack[Options]`` by an optional keyword parameter for each key."""
+    *others, options = parameters
+    try:
+        keys = _further_keywords(_hints_of_keys(hints[options.name]), parameters)
+    except Exception as error:  # noqa: BLE001 - an annotation may be any expression
+        return list(parameters), {**hints, options.name: Unresolved.of(options.name, error)}
+    keywords = [Parameter(key, Parameter.KEYWORD_ONLY, default=...) for key in keys]
+    other_hints = {name: hint for name, hint in hints.items() if name != options.name}
+    return [*others, *keywords], other_hints | keys
 
 
 def _unpacks_keys(hint: Any) -> bool:
-    whole = get_args(hint)[0] if get_origin(hint) is Unpack else None
+    """Report whether a hint unpacks a TypedDict that names all of its keys."""
+    whole = _within_unpack(hint)
     if not is_typed_dict(get_origin(whole) or whole):
         return False
     return all(getattr(base, "__extra_items__", NoExtraItems) is NoExtraItems for base in bindings_by_base(whole))
 
 
 def _hints_of_keys(hint: Any) -> dict[str, Any]:
-    return {key: _unqualified(field) for key, field in hints_of_fields(get_args(hint)[0]).items()}
+    return {key: _unqualified(field) for key, field in hints_of_fields(_within_unpack(hint)).items()}
 
 
 def _unqualified(hint: Any) -> Any:
@@ -77,6 +101,6 @@ def _further_keywords(keys: Mapping[str, Any], parameters: Sequence[Parameter]) 
     for key in keys:
         if not key.isidentifier() or keyword.iskeyword(key):
             raise TypeError(f"the key {key!r} of Unpack[...] cannot be the name of a parameter")
-        if kinds.get(key, Parameter.KEYWORD_ONLY) not in _TAKE_KEYWORDS:  # The two would share one hint.
+        if kinds.get(key, Parameter.KEYWORD_ONLY) not in NAMED:  # The two would share one hint.
             raise TypeError(f"the key {key!r} of Unpack[...] has the name of a parameter, so rename that parameter")
     return {key: hint for key, hint in keys.items() if key not in kinds}

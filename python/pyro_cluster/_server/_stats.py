@@ -37,10 +37,11 @@ class MethodStats:
         self.sent += sent
 
     def copy(self) -> MethodStats:
-        twin = MethodStats.__new__(MethodStats)
-        twin.outcomes, twin.buckets = self.outcomes.copy(), self.buckets.copy()
-        twin.seconds, twin.received, twin.sent = self.seconds, self.received, self.sent
-        return twin
+        copied = MethodStats()
+        copied.outcomes = self.outcomes.copy()
+        copied.buckets = self.buckets.copy()
+        copied.seconds, copied.received, copied.sent = self.seconds, self.received, self.sent
+        return copied
 
 
 class Totals:

@@ -36,7 +36,7 @@ def empty_record(cls: Any) -> Record | None:
 
 
 def is_typed_dict(cls: object) -> bool:
-    """Unlike ``typing.is_typeddict``, this also knows those of typing_extensions."""
+    """Report whether a class is a TypedDict. ``typing.is_typeddict`` misses the TypedDict of typing_extensions."""
     return isinstance(cls, type) and issubclass(cls, dict) and hasattr(cls, "__total__")
 
 

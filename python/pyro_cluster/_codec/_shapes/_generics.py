@@ -41,7 +41,9 @@ def substitute(hint: Any, bound: Bindings) -> Any:
     if replaced == arguments:
         return hint
     rebuilt = origin[replaced[0] if len(replaced) == 1 else replaced]
-    return next(iter(rebuilt)) if getattr(hint, "__unpacked__", False) else rebuilt  # Keep the star of *tuple[T, ...].
+    if getattr(hint, "__unpacked__", False):  # Rebuilding *tuple[T, ...] has dropped its star.
+        [rebuilt] = [*rebuilt]
+    return rebuilt
 
 
 def bindings_by_base(hint: Any) -> dict[type, Bindings]:
