@@ -42,7 +42,7 @@ def substitute(hint: Any, bound: Bindings) -> Any:
         return hint
     rebuilt = origin[replaced[0] if len(replaced) == 1 else replaced]
     if getattr(hint, "__unpacked__", False):  # Rebuilding *tuple[T, ...] has dropped its star.
-        [rebuilt] = [*rebuilt]
+        return next(iter(rebuilt))  # Iterating an alias yields its starred form.
     return rebuilt
 
 
