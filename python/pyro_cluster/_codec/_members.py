@@ -205,10 +205,10 @@ def _describe_method(cls: type, name: str, owner: type) -> tuple[list[Parameter]
     for base in cls.__mro__[cls.__mro__.index(owner) :]:
         if name in vars(base) and callable(version := getattr(base, name)):
             own = hints_of(cls, base, version)
-            own = hints_of_named_keys(own, parameters) | own
             renamed = _renames(version, method) if own else {}
             unrelated = _variable_names(method) ^ _variable_names(version) if own else set()  # as args and *args
-            hints = {renamed.get(key, key): hint for key, hint in own.items() if key not in unrelated} | hints
+            inherited = {renamed.get(key, key): hint for key, hint in own.items() if key not in unrelated}
+            hints = hints_of_named_keys(own, parameters) | inherited | hints
             if "return" in hints and all(parameter.name in hints for parameter in parameters):
                 break
     return parameters, hints

@@ -5,7 +5,6 @@ Forms that this module does not rewrite keep their ``Unpack``, and are refused a
 
 from __future__ import annotations
 
-import contextlib
 import keyword
 import typing
 from collections.abc import Mapping, Sequence
@@ -35,9 +34,15 @@ def unpacked(parameters: Sequence[Parameter], hints: Mapping[str, Any]) -> tuple
 def hints_of_named_keys(hints: Mapping[str, Any], parameters: Sequence[Parameter]) -> dict[str, Any]:
     """Return the hints of those keys of a method's ``**kwargs`` that an override names among its ``parameters``."""
     keys: dict[str, Any] = {}
-    for hint in filter(_unpacks_keys, hints.values()):
-        with contextlib.suppress(Exception):  # unpacked() reports it, unless the override hides the keys.
+    for name, hint in hints.items():
+        if not _unpacks_keys(hint):
+            continue
+        try:
             keys = _hints_of_keys(hint)
+        except Exception as error:  # noqa: BLE001 - an annotation may be any expression
+            whole = _within_unpack(hint)
+            cls = get_origin(whole) or whole
+            keys = dict.fromkeys(cls.__required_keys__ | cls.__optional_keys__, Unresolved.of(name, error))
     return {each.name: keys[each.name] for each in parameters if each.kind in NAMED and each.name in keys}
 
 
@@ -81,7 +86,10 @@ def _unpacks_keys(hint: Any) -> bool:
     whole = _within_unpack(hint)
     if not is_typed_dict(get_origin(whole) or whole):
         return False
-    return all(getattr(base, "__extra_items__", NoExtraItems) is NoExtraItems for base in bindings_by_base(whole))
+    classes = bindings_by_base(whole)
+    is_closed = any(getattr(each, "__closed__", False) for each in classes)
+    extra_items = [getattr(each, "__extra_items__", NoExtraItems) for each in classes]
+    return is_closed or typing.Never in extra_items or all(each is NoExtraItems for each in extra_items)
 
 
 def _hints_of_keys(hint: Any) -> dict[str, Any]:

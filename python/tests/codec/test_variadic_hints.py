@@ -3,7 +3,7 @@
 import datetime as dt
 import functools
 from decimal import Decimal
-from typing import Annotated, NotRequired, ReadOnly, Required, TypedDict, Unpack
+from typing import Annotated, Never, NotRequired, ReadOnly, Required, TypedDict, Unpack
 from zoneinfo import ZoneInfo
 
 import pyro_cluster as pc
@@ -169,6 +169,54 @@ class Extra(TypedDict, extra_items=Decimal):
 
 
 class Inheriting(Extra): ...
+
+
+class Open(TypedDict, extra_items=ReadOnly[object]): ...
+
+
+class Closed(Open, closed=True):
+    price: Decimal
+
+
+class Sealed(TypedDict, extra_items=Never):
+    price: Decimal
+
+
+@pytest.mark.parametrize("options", [Closed, Sealed])
+def test_a_closed_typed_dict_has_no_extra_items(client, options):
+    class Service:
+        def sell(self, **given: Unpack[options]):
+            return repr(given)
+
+    with lone_server(Service()) as daemon:
+        assert client.proxy(daemon.uri).sell(price=PRICE) == repr({"price": PRICE})
+
+
+class Command(TypedDict):
+    args: Decimal
+
+
+def test_a_key_may_be_named_like_the_args_of_the_base(client):
+    class Base:
+        def run(self, *args, **options: Unpack[Command]): ...
+
+    class Service(Base):
+        def run(self, *, args=None):
+            return repr(args)
+
+    with lone_server(Service()) as daemon:
+        assert client.proxy(daemon.uri).run(args=PRICE) == repr(PRICE)
+
+
+def test_an_override_that_names_an_unreadable_key_stops_the_server():
+    class Base:
+        def send(self, **options: Unpack[Unreadable]): ...
+
+    class Service(Base):
+        def send(self, *, session=None): ...
+
+    with pytest.raises(NameError, match="Session"), lone_server(Service()):
+        pass
 
 
 def shares_a_name(self, price: str, /, **options: Unpack[Options[dt.date]]): ...
