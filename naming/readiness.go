@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/builds"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/deadline"
 	"github.com/pyro-cluster/pyro-cluster/internal/client/guard"
 )
@@ -25,9 +26,11 @@ const (
 type readiness struct {
 	health func(context.Context) error // may be nil
 	guard  *guard.Guard                // may be nil
-	ns     *Client
-	uris   map[string]python.URI // member URIs, keyed by group
-	logger *slog.Logger
+	// standing is that of a replica, or nil.
+	standing func() builds.Standing
+	ns       *Client
+	uris     map[string]python.URI // member URIs, keyed by group
+	logger   *slog.Logger
 
 	running    chan string // gets the problem of the check in progress; nil if there is none
 	unreported bool        // the last report failed
@@ -35,6 +38,17 @@ type readiness struct {
 	// Joins use these too.
 	problem         atomic.Value // a string: why the members are unready; empty if they are ready
 	isListedUnready atomic.Bool  // the nodes may have a problem on record
+}
+
+// newReadiness makes the first check, whose result the join carries.  It returns nil if the members are always ready.
+func newReadiness(ctx context.Context, ns *Client, guarded *guard.Guard, uris map[string]python.URI, opts *ServeOptions) *readiness {
+	standing := builds.StandingFrom(ctx)
+	if opts.Health == nil && guarded == nil && standing == nil {
+		return nil
+	}
+	r := &readiness{health: opts.Health, guard: guarded, standing: standing, ns: ns, uris: uris, logger: opts.logger()}
+	r.check(ctx)
+	return r
 }
 
 // currentProblem returns why the members are unready, or "".  r may be nil.
@@ -113,6 +127,9 @@ func (r *readiness) run(ctx context.Context, result chan<- string) {
 		err = context.Cause(ctx)
 	}
 	problem = ""
+	if r.standing != nil {
+		problem = r.standing().String()
+	}
 	if err != nil {
 		problem = cmp.Or(err.Error(), "the health check fails")
 	}

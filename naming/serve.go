@@ -214,11 +214,7 @@ func publish(ctx context.Context, ns *Client, guarded *guard.Guard, objects map[
 		}
 		return withdraw, nil
 	}
-	var checks *readiness
-	if opts.Health != nil || guarded != nil {
-		checks = &readiness{health: opts.Health, guard: guarded, ns: ns, uris: uris, logger: opts.logger()}
-		checks.check(ctx) // the join carries the first result
-	}
+	checks := newReadiness(ctx, ns, guarded, uris, &opts)
 	members := make(map[string]newMember, len(uris))
 	for name, uri := range uris {
 		m := newMember{uri, *opts.Group}

@@ -29,6 +29,7 @@ var errStopping = python.ConnectionClosedError.New("the replica is shutting down
 // config is the configuration that both kinds of replica share.
 type config struct {
 	log, snapshots eventLog
+	build          string // names this replica's build
 	marks          snapshotThresholds
 	maxAge         time.Duration // staleness that reads accept
 	logger         *slog.Logger

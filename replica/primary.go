@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/builds"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/memberstats"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/admission"
 )
 
@@ -89,6 +91,14 @@ func newPrimary(s *state, c config) *primary {
 
 func (p *primary) start(ctx context.Context) (wait func() error) {
 	return p.run(ctx, &p.readIndexer, func() { p.queue.stop(errStopping) }, p.follow, p.work, p.followHandovers)
+}
+
+func (p *primary) yields() <-chan struct{} { return nil }
+
+func (p *primary) standing() builds.Standing { return builds.Standing{} }
+
+func (p *primary) describe() memberstats.Replica {
+	return memberstats.Replica{Build: p.build, Mode: "primary"}
 }
 
 // join waits until the replica has read the log.  It fails if the replica could not take over.

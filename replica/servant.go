@@ -12,7 +12,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/builds"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/errcode"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/memberstats"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/servedcall"
 )
 
@@ -23,6 +25,12 @@ type engine interface {
 	start(ctx context.Context) (wait func() error)
 	// ended is closed when the replica has stopped.
 	ended() <-chan struct{}
+	// yields is closed when the replica should stop gracefully, to make way for another build.
+	yields() <-chan struct{}
+	// standing says why the replica does not serve.
+	standing() builds.Standing
+	// describe returns what the replica tells the nodes about itself.
+	describe() memberstats.Replica
 	// join returns when the replica has caught up.
 	join(ctx context.Context) error
 	// retire hands over before the replica stops.  It calls finish, which returns when the accepted

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/events"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/builds"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/memberstats"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/namerules"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/topicrules"
@@ -44,6 +45,11 @@ type Options struct {
 	// faster then, but changes since the last save are lost when the active replica dies.  Zero
 	// saves each change before its reply.
 	SaveEvery time.Duration
+	// Version names the build.  In active mode only replicas of one build serve at a time, and the others wait
+	// as standbys.  It has at most 48 bytes, and no spaces.  The default identifies a clean VCS revision with
+	// its toolchain, tags and dependencies, or else the executable.  Set it if one version has several
+	// executables without a VCS stamp, as for two architectures.  Replicas with one Version must behave alike.
+	Version string
 	// Logger receives events of the replica, and panics of methods; nil means [slog.Default].
 	// It is also the default for Client.Logger.
 	Logger *slog.Logger
@@ -84,6 +90,10 @@ func Serve(ctx context.Context, name string, object Object, opts Options) (err e
 	if err != nil {
 		return err
 	}
+	build, err := nameBuild(opts.Version)
+	if err != nil {
+		return err
+	}
 	logger := cmp.Or(opts.Logger, slog.Default()).With(slog.String("object", name))
 	if opts.SaveEvery != 0 && !opts.Primary {
 		logger.Warn("Options.SaveEvery has no effect without Options.Primary: each change is saved before its reply")
@@ -98,7 +108,7 @@ func Serve(ctx context.Context, name string, object Object, opts Options) (err e
 		return err
 	}
 	defer client.Close()
-	c := config{maxAge: opts.MaxAge, logger: logger, marks: snapshotThresholds{cmp.Or(opts.SnapshotCalls, defaultSnapshotCalls), snapshotBytes}}
+	c := config{build: build, maxAge: opts.MaxAge, logger: logger, marks: snapshotThresholds{cmp.Or(opts.SnapshotCalls, defaultSnapshotCalls), snapshotBytes}}
 	if c.log, err = openTopic(ctx, client, topicOf(name)); err != nil {
 		return err
 	}
@@ -112,13 +122,17 @@ func Serve(ctx context.Context, name string, object Object, opts Options) (err e
 		group = *opts.Group
 	}
 	opts.Group = &group
-	var e engine = newMember(state, c)
-	if opts.Primary {
-		ns, err := naming.NewClient(opts.Nodes, opts.Client)
-		if err != nil {
+	ns, err := naming.NewClient(opts.Nodes, opts.Client)
+	if err != nil {
+		return err
+	}
+	defer ns.Close()
+	var e engine
+	if !opts.Primary {
+		if e, err = newActive(state, c, ns, name, &opts.ServeOptions); err != nil {
 			return err
 		}
-		defer ns.Close()
+	} else {
 		p := newPrimary(state, c)
 		p.saveEvery = opts.SaveEvery
 		if opts.ShutdownTimeout > 0 {
@@ -129,6 +143,7 @@ func Serve(ctx context.Context, name string, object Object, opts Options) (err e
 		ctx = namerules.WithOwnHandover(ctx)
 	}
 	opts.Client.Logger = cmp.Or(opts.Client.Logger, opts.Logger)
+	ctx = memberstats.WithReplica(builds.WithStanding(ctx, e.standing), e.describe)
 	return serve(memberstats.WithSerial(ctx, &state.running), name, servant, e, opts.ServeOptions, logger)
 }
 
@@ -140,7 +155,10 @@ func serve(ctx context.Context, name string, servant *expose.Servant, e engine, 
 	wanted, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {
-		<-e.ended()
+		select {
+		case <-e.ended():
+		case <-e.yields():
+		}
 		cancel()
 	}()
 	err := e.join(wanted)
@@ -169,7 +187,12 @@ func serve(ctx context.Context, name string, servant *expose.Servant, e engine, 
 	case ctx.Err() != nil && (errors.Is(err, ctx.Err()) || errors.Is(err, context.Canceled)):
 		return nil
 	}
-	return err
+	select {
+	case <-e.yields():
+		return errors.Join(ErrReplaced, err)
+	default:
+		return err
+	}
 }
 
 // findNodes returns the addresses of the nodes, once one of them has answered.
