@@ -79,6 +79,9 @@ func (p *primary) runAndSave(ctx context.Context, next func() *pending) error {
 			}
 		}
 	})
+	if p.state.spoiled != nil {
+		return p.giveUp(p.state.spoiled)
+	}
 	if p.saveEvery > 0 {
 		return nil
 	}

@@ -104,7 +104,12 @@ func (p *primary) loadState(ctx context.Context) error {
 	if err == nil {
 		return nil
 	}
-	p.epoch = 0
+	return p.giveUp(err)
+}
+
+// giveUp stops a replica whose object is unusable, and returns the error for its callers.
+func (p *primary) giveUp(err error) error {
+	p.epoch, p.dirty = 0, false
 	select {
 	case p.unfit <- err:
 	default:

@@ -86,7 +86,7 @@ func (s *state) restore(all []byte) error {
 	s.caching.Lock()
 	defer s.caching.Unlock()
 	s.time, s.sum, s.votes, s.results = saved.time, saved.sum, saved.votes, saved.results
-	s.newReplies = nil
+	s.newReplies, s.undo = nil, saved.object
 	return nil
 }
 

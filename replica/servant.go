@@ -43,7 +43,7 @@ type engine interface {
 }
 
 // describe returns the servant of an object, from its exported methods or from generated code.
-func describe(object Object, generated *expose.Servant, opts expose.Options) (*expose.Servant, error) {
+func describe(object any, generated *expose.Servant, opts expose.Options) (*expose.Servant, error) {
 	if opts.Lock != nil || opts.Serial {
 		return nil, errors.New("replica: options Lock and Serial are not needed: writes already run one at a time, and exclude reads")
 	}

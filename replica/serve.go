@@ -41,6 +41,8 @@ type Options struct {
 	// change, so it should be small.  When the active replica dies, callers wait until the name
 	// server has noticed.  All replicas of an object must use the same value.
 	Primary bool
+	// Atomic undoes a call that fails or panics, so that it changes nothing.  It needs Primary.
+	Atomic bool
 	// SaveEvery, with Primary, replicates the state asynchronously at this interval.  Calls are
 	// faster then, but changes since the last save are lost when the active replica dies.  Zero
 	// saves each change before its reply.
@@ -73,7 +75,7 @@ const (
 // lack calls that the replica has run.  In both cases restart the program, which resyncs it.
 // Serve also fails if the object's topics were removed, and if Restore does not reproduce a snapshot,
 // see [Object].
-func Serve(ctx context.Context, name string, object Object, opts Options) (err error) {
+func Serve(ctx context.Context, name string, object any, opts Options) (err error) {
 	defer func() {
 		if errors.Is(err, errGap) {
 			err = fmt.Errorf("%w: restore a backup that has them, or stop all replicas and remove the topics %[2]s and %[2]s.snapshots to begin with an empty object",
@@ -86,6 +88,13 @@ func Serve(ctx context.Context, name string, object Object, opts Options) (err e
 			err = fmt.Errorf("replica: serve %q: %w", name, err)
 		}
 	}()
+	if opts.Atomic && !opts.Primary {
+		return errors.New("the option Atomic needs Primary: in active mode a call that fails keeps its changes")
+	}
+	stored, err := asObject(object)
+	if err != nil {
+		return err
+	}
 	servant, err := describe(object, opts.Servant, opts.Object)
 	if err != nil {
 		return err
@@ -115,7 +124,7 @@ func Serve(ctx context.Context, name string, object Object, opts Options) (err e
 	if c.snapshots, err = openTopic(ctx, client, topicOf(name)+topicrules.SnapshotsSuffix); err != nil {
 		return err
 	}
-	state := newState(object, mutatingMethods(servant), logger)
+	state := newState(stored, mutatingMethods(servant), logger)
 	state.intercept = opts.Object.Intercept
 	group := naming.JoinOptions{}
 	if opts.Group != nil {
@@ -134,7 +143,7 @@ func Serve(ctx context.Context, name string, object Object, opts Options) (err e
 		}
 	} else {
 		p := newPrimary(state, c)
-		p.saveEvery = opts.SaveEvery
+		p.saveEvery, state.isAtomic = opts.SaveEvery, opts.Atomic
 		if opts.ShutdownTimeout > 0 {
 			p.finishTimeout = opts.ShutdownTimeout
 		}

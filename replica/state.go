@@ -60,6 +60,10 @@ type state struct {
 
 	tracksReplies bool    // the replica is in primary mode
 	newReplies    []reply // with tracksReplies, the additions to results since the last save or restore
+
+	isAtomic bool   // a call that fails is undone
+	undo     []byte // with isAtomic, the object's snapshot before the next call
+	spoiled  error  // why a call could not be undone
 }
 
 func newState(object Object, methods map[string]*expose.Method, logger *slog.Logger) *state {
@@ -69,6 +73,7 @@ func newState(object Object, methods map[string]*expose.Method, logger *slog.Log
 	}
 	initial, _ := s.snapshotObject()  // an object may become savable only by its first call
 	s.initial = slices.Clone(initial) // Snapshot may reuse its buffer
+	s.undo = s.initial
 	s.build = identifyBuild(initial)
 	s.warnOfOmittedFields()
 	return s
@@ -99,6 +104,9 @@ func (s *state) run(c *call, seed [32]byte) (o outcome, took time.Duration) {
 	defer func() {
 		if o.payload == nil {
 			o = s.outcome(c, nil, python.RuntimeError.New("the method has called runtime.Goexit"))
+		}
+		if s.isAtomic {
+			o = s.keepOrUndo(c, o)
 		}
 		s.caching.Lock()
 		defer s.caching.Unlock()
