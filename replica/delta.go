@@ -99,6 +99,18 @@ func (l *latestState) add(state []byte) {
 	}
 }
 
+// build returns the build that has saved the state, or zero.
+func (l *latestState) build() buildID {
+	if l.merged != nil {
+		return l.merged.build
+	}
+	var m image
+	if r := newReader(l.whole); r.Uint() == stateFormat {
+		m.readHead(r)
+	}
+	return m.build
+}
+
 // get returns the state in the form that [state.restore] takes, or nil if there is none.
 func (l *latestState) get() ([]byte, error) {
 	switch {

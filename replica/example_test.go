@@ -2,7 +2,6 @@ package replica_test
 
 import (
 	"context"
-	"encoding/json"
 	"log"
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
@@ -20,15 +19,6 @@ func (c *Counter) Add(n int) int {
 
 // Value returns the value.
 func (c *Counter) Value() int { return c.N }
-
-// Snapshot and Restore make it a [replica.Object].
-func (c *Counter) Snapshot() ([]byte, error) { return json.Marshal(c) }
-
-// Restore resets the counter first, since json.Unmarshal would keep the old entries of any map.
-func (c *Counter) Restore(state []byte) error {
-	*c = Counter{}
-	return json.Unmarshal(state, c)
-}
 
 // Three machines run this program.  Callers see one counter.
 func ExampleServe() {

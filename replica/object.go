@@ -1,33 +1,97 @@
 package replica
 
 import (
-	"encoding/json"
+	"errors"
 	"fmt"
 	"reflect"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/jsonstate"
 )
+
+// Object is a Go value that saves and restores its state by its own methods, which are not exposed.  A value without
+// both is saved as JSON, see [Serve].  Write them for a state that JSON cannot hold, to rebuild an index that is not
+// saved, or to convert the state of an earlier build.
+type Object interface {
+	// Snapshot returns the whole state.  Equal states should give equal bytes, since replicas
+	// compare them to detect divergence: [encoding/json] sorts maps, and [encoding/gob] does not.
+	// No other method runs meanwhile.
+	//
+	// JSON leaves out unexported fields.  If the snapshot is the JSON of the object itself, [Serve]
+	// fails unless they have the tag json:"-".
+	Snapshot() ([]byte, error)
+	// Restore replaces the state with one that Snapshot returned, perhaps on another machine.  It
+	// must not retain the slice, nor anything of the earlier state: [encoding/json.Unmarshal] keeps
+	// the entries of a map, so reset the object first.
+	//
+	// The replica then calls Snapshot.  If that shows that Restore has kept old state or dropped
+	// some, [Serve] fails.  If the bytes may differ for another reason, it only logs a warning.
+	//
+	// If another build has written the snapshot, and it is JSON, the replica looks for stored values
+	// that are gone.  It calls Restore again without them.  If that changes the result, Restore has
+	// moved or converted them.  Otherwise they would be lost, and the replica does not serve.
+	Restore(state []byte) error
+}
 
 // asObject returns a value with its own Snapshot and Restore, or else with those of the default JSON.
 func asObject(value any) (Object, error) {
+	v := reflect.ValueOf(value)
+	if value == nil || v.Kind() == reflect.Pointer && v.IsNil() {
+		return nil, errors.New("the object is nil")
+	}
 	if object, ok := value.(Object); ok {
 		return object, nil
 	}
-	v := reflect.ValueOf(value)
-	if v.Kind() != reflect.Pointer || v.IsNil() {
-		return nil, fmt.Errorf("the object is a %T, want a pointer that is not nil", value)
+	if err := checkNoStateMethods(v.Type()); err != nil {
+		return nil, err
 	}
-	return jsonObject{value}, nil
+	state, err := jsonstate.New(value)
+	if err != nil {
+		return nil, err
+	}
+	return jsonObject{state}, nil
 }
 
-// jsonObject saves a value as its JSON.
-type jsonObject struct{ value any }
-
-func (o jsonObject) Snapshot() ([]byte, error) { return json.Marshal(o.value) }
-
-func (o jsonObject) Restore(state []byte) error {
-	for field, v := range reflect.ValueOf(o.value).Elem().Fields() {
-		if field.IsExported() && field.Tag.Get("json") != "-" {
-			v.SetZero()
-		}
+// checkNoStateMethods returns an error if a type that is no [Object] seems meant to be one.
+func checkNoStateMethods(t reflect.Type) error {
+	const want = "write both Snapshot() ([]byte, error) and Restore([]byte) error, or neither to save the object as JSON"
+	if reflect.PointerTo(t).Implements(reflect.TypeFor[Object]()) {
+		return fmt.Errorf("the object is a %s, but Snapshot or Restore needs a *%[1]s: pass a pointer", t)
 	}
-	return json.Unmarshal(state, o.value)
+	var present []string
+	for wanted := range reflect.TypeFor[Object]().Methods() {
+		method := reflect.Zero(t).MethodByName(wanted.Name)
+		if !method.IsValid() {
+			continue
+		}
+		if method.Type() != wanted.Type {
+			return fmt.Errorf("the method %s of %s is a %s: %s", wanted.Name, t, method.Type(), want)
+		}
+		present = append(present, wanted.Name)
+	}
+	if len(present) > 0 {
+		return fmt.Errorf("%s has only the method %s: %s", t, present[0], want)
+	}
+	return nil
+}
+
+// jsonObject is an object without Snapshot and Restore of its own.
+type jsonObject struct{ *jsonstate.State }
+
+// Restore drops no stored value.  [state.restoreObject] also knows which losses are accepted.
+func (o jsonObject) Restore(snapshot []byte) error {
+	return (&state{object: o}).restoreObject(snapshot)
+}
+
+// loadJSON reads a snapshot, and returns the function that makes it the state of the object.
+func (s *state) loadJSON(o jsonObject, snapshot []byte) (install func(), err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			err = fmt.Errorf("replica: panic in the unmarshaler of a field: %v", p)
+		}
+	}()
+	install, losses, err := o.Load(snapshot)
+	if err != nil {
+		return nil, fmt.Errorf("replica: restore: %w", err)
+	}
+	return install, s.allowLosses(losses)
 }

@@ -3,7 +3,6 @@ package replica
 import (
 	"context"
 	"crypto/rand"
-	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -11,7 +10,6 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/builds"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/memberstats"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/admission"
 )
@@ -43,7 +41,8 @@ type primary struct {
 	observed observed
 	unfit    chan error // size 1; stops a replica that cannot restore the state, so that another takes over
 	stopping atomic.Bool
-	restored atomic.Uint64 // the last epoch in which this replica has loaded the saved state
+	loss     atomic.Pointer[lossError] // why the replica is blocked, or nil
+	restored atomic.Uint64             // the last epoch in which this replica has loaded the saved state
 
 	accepted    rwLock       // read-locked by each write until its end, and write-locked by a handover
 	oneways     atomic.Int64 // number of accepted writes that are one-way calls
@@ -56,6 +55,8 @@ type primary struct {
 	epoch uint64 // number of this replica's claim; zero while it is a standby
 	dirty bool   // there are unsaved changes
 
+	checked uint64 // the stateNumber at the last checkSaved
+
 	released   uint64 // number of the claim with which this replica last released the role
 	releasedAt time.Time
 	wasFenced  bool // a hung call made a handover fail; cleared when the replica is chosen again
@@ -67,13 +68,14 @@ type primary struct {
 // observed is what a replica has read in the log.
 type observed struct {
 	sync.Mutex
-	epoch     uint64   // number of the last claim
-	holder    memberID // the replica that made the last claim
-	holderURI string   // empty if it is unknown
-	state     latestState
-	parts     []byte // the parts of the next state so far
-	unread    uint64 // number of the next event
-	bytes     int    // size of the events since this replica last purged the log, whoever wrote them
+	epoch       uint64   // number of the last claim
+	holder      memberID // the replica that made the last claim
+	holderURI   string   // empty if it is unknown
+	state       latestState
+	stateNumber uint64 // number of the last event of state
+	parts       []byte // the parts of the next state so far
+	unread      uint64 // number of the next event
+	bytes       int    // size of the events since this replica last purged the log, whoever wrote them
 }
 
 func newPrimary(s *state, c config) *primary {
@@ -90,31 +92,30 @@ func newPrimary(s *state, c config) *primary {
 }
 
 func (p *primary) start(ctx context.Context) (wait func() error) {
-	return p.run(ctx, &p.readIndexer, func() { p.queue.stop(errStopping) }, p.follow, p.work, p.followHandovers)
+	return p.run(ctx, &p.readIndexer, func() { p.queue.stop(errStopping) }, p.follow, p.work, p.followHandovers, p.awaitUnblocking)
 }
 
 func (p *primary) yields() <-chan struct{} { return nil }
-
-func (p *primary) standing() builds.Standing { return builds.Standing{} }
 
 func (p *primary) describe() memberstats.Replica {
 	return memberstats.Replica{Build: p.build, Mode: "primary"}
 }
 
-// join waits until the replica has read the log.  It fails if the replica could not take over.
+// join waits until the replica has read the log.  It fails if the replica could not take over, unless it is
+// only blocked.
 func (p *primary) join(ctx context.Context) error {
 	_, last, err := p.log.bounds(ctx)
 	if err == nil {
 		err = p.waitApplied(ctx, last)
 	}
+	if err == nil {
+		err = p.enter(ctx)
+	}
 	if err != nil {
 		return err
 	}
-	state, err := p.savedState()
-	if err != nil || state == nil {
-		return err
-	}
-	return p.state.check(state)
+	defer p.exit()
+	return p.checkSaved()
 }
 
 func (p *primary) enter(ctx context.Context) error {
@@ -185,10 +186,10 @@ func (p *primary) observe(number uint64, data []byte) error {
 		p.observed.parts = append(p.observed.parts, r.Rest()...)
 		if place == parts-1 {
 			p.observed.state.add(p.observed.parts)
-			p.observed.parts = nil
+			p.observed.parts, p.observed.stateNumber = nil, number
 		}
 	default:
-		return errors.New("replica: other replicas do not set Options.Primary, and this one does")
+		return modeError(kind[0], true)
 	}
 	return nil
 }

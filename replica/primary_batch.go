@@ -22,7 +22,13 @@ func (p *primary) runQueue(ctx context.Context) {
 		return
 	}
 	defer p.queue.signal() // calls may be left for another batch
-	if err := p.takeOver(ctx); err != nil {
+	err := p.takeOver(ctx)
+	if err == nil && p.state.isAtomic {
+		if err = p.state.prepareUndo(); err != nil {
+			err = p.giveUp(err)
+		}
+	}
+	if err != nil {
 		for c := p.queue.next(); c != nil; c = p.queue.next() {
 			c.turnAway(unlessStopping(ctx, err))
 		}
@@ -30,8 +36,9 @@ func (p *primary) runQueue(ctx context.Context) {
 	}
 	var batch []*pending
 	began := time.Now()
-	err := p.runAndSave(ctx, func() *pending {
-		if len(batch) > 0 && (time.Since(began) >= batchTime || began.Before(p.unbatchedUntil)) {
+	err = p.runAndSave(ctx, func() *pending {
+		isComplete := time.Since(began) >= batchTime || began.Before(p.unbatchedUntil) || p.state.spoiled != nil
+		if len(batch) > 0 && isComplete {
 			return nil
 		}
 		c := p.queue.next()
@@ -74,13 +81,14 @@ func (p *primary) runAndSave(ctx context.Context, next func() *pending) error {
 		for ; c != nil; i, c = i+1, next() {
 			c.outcome, c.took = p.state.run(&c.call, seedOf(seed, i))
 			p.dirty = true
-			if p.saveEvery > 0 {
+			if p.saveEvery > 0 && !p.state.isAtomic { // An atomic call leaves no unsavable state.
 				p.unsaved = append(p.unsaved, acknowledged{&c.call, seedOf(seed, i)})
 			}
 		}
 	})
-	if p.state.spoiled != nil {
-		return p.giveUp(p.state.spoiled)
+	if p.state.spoiled != nil { // The calls so far are saved, so that the successor does not run them again.
+		defer p.giveUp(p.state.spoiled)
+		return p.save(ctx)
 	}
 	if p.saveEvery > 0 {
 		return nil

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"slices"
 	"sync"
@@ -36,6 +37,12 @@ func (p *primary) takeOver(ctx context.Context) error {
 			p.logger.Error("another replica has taken over, and acknowledged changes are lost")
 		}
 		p.epoch, p.dirty, p.unsaved = 0, false, nil
+		if p.state.spoiled != nil {
+			return errStopping
+		}
+		if err := p.refusal(); err != nil {
+			return err
+		}
 		chosen, err := p.isChosen(ctx)
 		// A replica that was fenced for a hung call must not borrow the role: each further call could
 		// block the object again.
@@ -54,6 +61,15 @@ func (p *primary) takeOver(ctx context.Context) error {
 			err = p.waitApplied(ctx, last)
 		}
 		if err != nil {
+			return err
+		}
+		// The claim succeeds only right after the event last, so the state cannot change after this check.
+		if !p.isSavedByOwnBuild() {
+			if err := p.checkSaved(); err != nil && err != errGap { // After a gap, the claim loses or loadState fails.
+				return p.giveUp(err)
+			}
+		}
+		if err := p.refusal(); err != nil {
 			return err
 		}
 		mayClaim, err := p.requestRole(ctx, chosen)
@@ -103,6 +119,12 @@ func (p *primary) loadState(ctx context.Context) error {
 	}
 	if err == nil {
 		return nil
+	}
+	if loss, ok := errors.AsType[*lossError](err); ok { // The check has used a copy of the object, which differs.
+		p.setLoss(loss)
+		_ = p.release(ctx) // If this fails, the successor requests the role.
+		p.epoch = 0
+		return p.refusal()
 	}
 	return p.giveUp(err)
 }

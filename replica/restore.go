@@ -14,6 +14,8 @@ import (
 	"reflect"
 	"sync"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/jsonstate"
 )
 
 // A replica verifies each Restore by taking a snapshot afterwards.  If the bytes differ and
@@ -71,7 +73,8 @@ var executableSum = sync.OnceValue(func() []byte {
 	return h.Sum(nil)
 })
 
-// restore replaces the state with a saved one.  After an error the object must not be served.
+// restore replaces the state with a saved one.  After an error the object must not be served.  The error is a
+// *lossError if this build would drop stored values, and a later restore may then succeed.
 func (s *state) restore(all []byte) error {
 	saved, err := decodeImage(all)
 	if err != nil {
@@ -86,11 +89,18 @@ func (s *state) restore(all []byte) error {
 	s.caching.Lock()
 	defer s.caching.Unlock()
 	s.time, s.sum, s.votes, s.results = saved.time, saved.sum, saved.votes, saved.results
-	s.newReplies, s.undo = nil, saved.object
+	s.newReplies, s.undo = nil, nil
 	return nil
 }
 
 func (s *state) restoreObject(snapshot []byte) (err error) {
+	if o, isJSON := s.object.(jsonObject); isJSON {
+		install, err := s.loadJSON(o, snapshot)
+		if err == nil {
+			install()
+		}
+		return err
+	}
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("replica: panic in Restore: %v", p)
@@ -105,6 +115,9 @@ func (s *state) restoreObject(snapshot []byte) (err error) {
 // verify returns an error if the object that was just restored certainly differs from the saved
 // state.
 func (s *state) verify(saved *image) error {
+	if _, isJSON := s.object.(jsonObject); isJSON { // Loading it has found all losses.
+		return nil
+	}
 	again, err := s.snapshotObject()
 	if err == nil && bytes.Equal(again, saved.object) {
 		return nil
@@ -117,6 +130,11 @@ func (s *state) verify(saved *image) error {
 	}
 
 	isSameBuild := s.build != 0 && s.build == saved.build
+	if !isSameBuild && err == nil {
+		if err := s.checkLosses(saved.object, again); err != nil {
+			return err
+		}
+	}
 	switch {
 	case isSameJSON(again, saved.object):
 		s.logger.Warn("Restore has normalized the snapshot, as JSON does with invalid UTF-8, "+
@@ -124,6 +142,7 @@ func (s *state) verify(saved *image) error {
 		return nil
 	case isPermutation(again, saved.object), isGob(saved.object), isSameBuild && s.varies(again, noTimeLimit):
 		s.logger.Warn("Snapshot is not deterministic, so Restore cannot be verified")
+		s.isUnverifiable = true
 		return nil
 	case !isSameBuild:
 		s.logger.Warn("Restore does not reproduce a snapshot of another or an unknown build. "+
@@ -142,6 +161,31 @@ func (s *state) verify(saved *image) error {
 	}
 	return fmt.Errorf("%w, although this build wrote it (%s): %s. The saved state is intact, and a corrected build starts from it",
 		errNotReproduced, fault, restoreAdvice)
+}
+
+// checkLosses returns a *lossError if the object's own Restore drops values that another build has saved as JSON.  got
+// is the object's snapshot after it has restored saved.
+func (s *state) checkLosses(saved, got []byte) error {
+	hasTried := false
+	losses := jsonstate.Dropped(reflect.TypeOf(s.object), saved, got, func(trial []byte) ([]byte, error) {
+		hasTried = true
+		s.restoreInitial()
+		return s.reload(trial)
+	})
+	if hasTried {
+		s.restoreInitial()
+		if err := s.restoreObject(saved); err != nil {
+			return err
+		}
+	}
+	return s.allowLosses(losses)
+}
+
+// restoreInitial resets the fields that a Restore leaves alone when a snapshot lacks them.
+func (s *state) restoreInitial() {
+	if s.initial != nil {
+		_ = s.restoreObject(s.initial) // The Restore that follows decides.
+	}
 }
 
 // varies reports whether repeated snapshots of the idle object ever differ from the given snapshot.
@@ -189,6 +233,13 @@ func commonPrefix(a, b []byte) (length int) {
 // check returns an error if the object cannot restore a state.  It tries a copy first, to leave the
 // object as it is: a Restore such as json.Unmarshal may be right only for the initial object.
 func (s *state) check(all []byte) error {
+	if o, isJSON := s.object.(jsonObject); isJSON {
+		saved, err := decodeImage(all)
+		if err == nil {
+			_, err = s.loadJSON(o, saved.object)
+		}
+		return err
+	}
 	if trial, ok := s.initialCopy(); ok && trial.restore(all) == nil {
 		return nil
 	}
@@ -209,5 +260,5 @@ func (s *state) initialCopy() (*state, bool) {
 	if !ok {
 		return nil, false
 	}
-	return &state{object: object, build: s.build, logger: s.logger}, true
+	return &state{object: object, initial: s.initial, build: s.build, policy: s.policy, logger: s.logger}, true
 }

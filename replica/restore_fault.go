@@ -74,7 +74,7 @@ func (s *state) reloadInBlank(snapshot []byte) (again []byte, ok bool) {
 // no usable zero object.
 func (s *state) inBlank(take func(blank *state) ([]byte, error)) (snapshot []byte, ok bool) {
 	t := reflect.TypeOf(s.object)
-	if t.Kind() != reflect.Pointer { // as for the default JSON
+	if t.Kind() != reflect.Pointer {
 		return nil, false
 	}
 	blank := &state{object: reflect.New(t.Elem()).Interface().(Object)}

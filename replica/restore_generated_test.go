@@ -129,8 +129,10 @@ func checkGeneratedRestore(t *testing.T, seed uint64) {
 	case !errors.Is(err, errNotReproduced):
 		t.Fatalf("%s, want a refusal", outcome)
 	}
-	if _, err := transfer(t, saved, target, 1, 2); err != nil {
-		t.Fatalf("seed %d: another build cannot start: %v", seed, err)
+	_, err = transfer(t, saved, target, 1, 2)
+	_, isBlocked := errors.AsType[*lossError](err)
+	if losesJSON := generatedKind.restore == dropsSerial && !isIndistinguishable; isBlocked != losesJSON || err != nil && !isBlocked {
+		t.Fatalf("seed %d, state %#v: another build gets %v", seed, saved, err)
 	}
 }
 

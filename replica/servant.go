@@ -51,7 +51,10 @@ func describe(object any, generated *expose.Servant, opts expose.Options) (*expo
 	opts.Intercept = nil                                    // the interceptor wraps the front servant instead, where the caller is known
 	like := any(generated)
 	if generated == nil {
-		names := map[string]string{"Snapshot": "-", "Restore": "-"}
+		names := map[string]string{}
+		if _, savesItself := object.(Object); savesItself {
+			names["Snapshot"], names["Restore"] = "-", "-"
+		}
 		maps.Copy(names, opts.Names)
 		opts.Names, like = names, object
 	}

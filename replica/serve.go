@@ -39,13 +39,17 @@ type Options struct {
 	// Primary selects active/standby mode, for objects that are not deterministic or whose calls
 	// are expensive.  One replica runs the calls, and the others receive the state after each
 	// change, so it should be small.  When the active replica dies, callers wait until the name
-	// server has noticed.  All replicas of an object must use the same value.
+	// server has noticed.  An object that is stored in one mode cannot be served in the other.
 	Primary bool
-	// Atomic undoes a call that fails or panics, so that it changes nothing.  It needs Primary.
+	// Atomic undoes a call that returns an error, panics, or whose result or changes cannot be encoded.
+	// It needs Primary.  A retry of that call gets the same error.  Each call then costs a snapshot, and
+	// one that is undone also a restore.  Only what a snapshot has is undone, and an error of
+	// Object.Intercept undoes nothing.  Read-only methods are not checked: what they change may be saved
+	// with a later call, or undone with it.  If Restore fails to undo a call, Serve returns an error.
 	Atomic bool
 	// SaveEvery, with Primary, replicates the state asynchronously at this interval.  Calls are
 	// faster then, but changes since the last save are lost when the active replica dies.  Zero
-	// saves each change before its reply.
+	// saves each change before its reply.  With Atomic, a call that fails is still undone at once.
 	SaveEvery time.Duration
 	// Version names the build.  In active mode only replicas of one build serve at a time, and the others wait
 	// as standbys.  It has at most 48 bytes, and no spaces.  The default identifies a clean VCS revision with
@@ -66,15 +70,47 @@ const (
 )
 
 // Serve serves a replica of the named object until ctx ends.  All replicas of the name must start
-// with equal objects and run the same program.  When Serve returns, the object has the replica's
-// last state, and no goroutine uses it.
+// with equal objects.  When Serve returns, the object has the replica's last state, and no goroutine
+// uses it.
 //
 // The replica accepts calls once it has caught up with the log.  It is a member of the object group
 // name.  The error is [ErrDisagrees] if the replica has left because its state diverged from that
 // of the majority, and [events.ErrOtherCluster] if the nodes were restored from a backup, which may
 // lack calls that the replica has run.  In both cases restart the program, which resyncs it.
-// Serve also fails if the object's topics were removed, and if Restore does not reproduce a snapshot,
-// see [Object].
+// Serve also fails if the object's topics were removed, if it is stored in the other mode, and if
+// Restore does not reproduce a snapshot, see [Object].
+//
+// # The state
+//
+// Unless the object is an [Object], it must be a pointer, and its state is its JSON.  That has every
+// exported field, in spite of omitempty and omitzero.  It also keeps what [encoding/json] would alter:
+// nil and empty values, invalid UTF-8, NaN, time zones, and pointers or maps that share a target.
+// Slices are saved as copies, and times without their monotonic reading.
+//
+// Fields with the tag json:"-" are not saved, nor are locks, functions, channels, timers, contexts and
+// loggers.  A restore leaves them alone, except that they become zero in the elements of a slice and
+// inside a type with its own marshaler.  It does not rebuild an index in such a field.  Any other
+// field that would be left out, such as an unexported one, makes Serve fail at once.
+//
+// A state cannot be saved if it has a cycle, a pointer to one of its own fields or elements, a pointer
+// to a nil map or slice, or a value that its own unmarshaler rejects.  An any may hold Go's basic types,
+// times, Python's built-in values, and slices and maps of those, but no type of the program.  In primary
+// mode a call that leaves such a state fails.  In active mode no snapshot is saved while it lasts.
+//
+// # Deployments
+//
+// In active mode only one build serves at a time, see [Options].Version.  Replicas of other builds wait
+// as standbys, and take over from a snapshot when the last replica of the old build stops.  Serve
+// returns [ErrReplaced] when another build has taken over.
+//
+// In the default JSON, a field that the saved state lacks has the value that it had when Serve was
+// called.  In the elements of a map or slice it is zero.
+//
+// A replica whose build would drop stored values that are not zero stays in the group as unready, and
+// does not serve.  That happens if a field was removed or renamed, or has a type that they do not fit.
+// Its reason names the setting that accepts the loss, such as
+// PCLUSTER_ACCEPT_LOSS=bank:Notes,bank:Accounts.Limit.  Each item has the object's name and the JSON keys
+// that lead to a field, without the keys of maps and the indexes of slices.
 func Serve(ctx context.Context, name string, object any, opts Options) (err error) {
 	defer func() {
 		if errors.Is(err, errGap) {
@@ -107,6 +143,14 @@ func Serve(ctx context.Context, name string, object any, opts Options) (err erro
 	if opts.SaveEvery != 0 && !opts.Primary {
 		logger.Warn("Options.SaveEvery has no effect without Options.Primary: each change is saved before its reply")
 	}
+	state := newState(stored, mutatingMethods(servant), logger)
+	state.intercept = opts.Object.Intercept
+	if state.policy, err = newLossPolicy(name); err != nil {
+		return err
+	}
+	if err := state.checkOmittedFields(); err != nil {
+		return err
+	}
 	stopWatching := watchMemory(ctx, os.DirFS("/"), logger)
 	defer stopWatching()
 	if opts.Nodes, err = findNodes(ctx, opts.ServeOptions); err != nil {
@@ -124,8 +168,9 @@ func Serve(ctx context.Context, name string, object any, opts Options) (err erro
 	if c.snapshots, err = openTopic(ctx, client, topicOf(name)+topicrules.SnapshotsSuffix); err != nil {
 		return err
 	}
-	state := newState(stored, mutatingMethods(servant), logger)
-	state.intercept = opts.Object.Intercept
+	if err := checkMode(ctx, c, opts.Primary); err != nil {
+		return err
+	}
 	group := naming.JoinOptions{}
 	if opts.Group != nil {
 		group = *opts.Group

@@ -2,23 +2,22 @@ package replica
 
 import (
 	"encoding/json"
-	"log/slog"
 	"reflect"
-	"strings"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/base/text/jsonext"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/jsonstate"
 )
 
-// warnOfOmittedFields warns if the snapshot is the object's plain JSON, and that leaves fields out.
+// checkOmittedFields returns an error if the object's own snapshot is its plain JSON, and that leaves fields out.
 // [state.verify] cannot notice this, because both snapshots that it compares lack those fields.
-func (s *state) warnOfOmittedFields() {
-	omitted := jsonext.OmittedFields(reflect.TypeOf(s.object))
-	if len(omitted) == 0 || !s.savesPlainJSON() {
-		return
+func (s *state) checkOmittedFields() error {
+	if _, isJSON := s.object.(jsonObject); isJSON { // asObject has checked it.
+		return nil
 	}
-	s.logger.Warn("Snapshot returns the object's JSON, which leaves out fields, so a restart loses their values. "+
-		`Export each under a name of its own, or tag it json:"-" if it holds no state`,
-		slog.String("fields", strings.Join(omitted, ", ")))
+	omitted := jsonstate.OmittedFields(reflect.TypeOf(s.object))
+	if len(omitted) == 0 || !s.savesPlainJSON() {
+		return nil
+	}
+	return jsonstate.OmissionError(omitted)
 }
 
 // savesPlainJSON reports whether the initial snapshot is what json.Marshal makes of the object.

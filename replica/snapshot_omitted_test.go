@@ -2,9 +2,8 @@ package replica
 
 import (
 	"encoding/json"
+	"strings"
 	"testing"
-
-	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testlog"
 )
 
 // unrestorable makes a test fail if the check calls Restore, which would change the object.
@@ -36,7 +35,7 @@ type panicsAsJSON struct{}
 
 func (panicsAsJSON) MarshalJSON() ([]byte, error) { panic("not for JSON") }
 
-func TestWarningOfOmittedFields(t *testing.T) {
+func TestOmittedFieldsAreRefused(t *testing.T) {
 	t.Parallel()
 	indented := func(v any) ([]byte, error) { return json.MarshalIndent(v, "", " ") }
 	own := func(v any) ([]byte, error) { return json.Marshal(v.(*orderBook).nextID) }
@@ -53,13 +52,10 @@ func TestWarningOfOmittedFields(t *testing.T) {
 		"json.Marshal panics":   {&orderBook{encode: own, Orders: panicsAsJSON{}}, ""},
 		"Snapshot panics":       {&orderBook{}, ""},
 	} {
-		var log testlog.Log
-		newState(tt.object, nil, log.Logger())
-		got := log.Lines("")
-		isWarnedOnce := len(log.Lines("fields="+tt.want+"\n")) == 1
-		isRightlySilent := len(got) == 0 && tt.want == ""
-		if !isWarnedOnce && !isRightlySilent {
-			t.Errorf("%s: got %q, want the fields %q", name, got, tt.want)
+		err := newState(tt.object, nil, nil).checkOmittedFields()
+		isRefused := err != nil && strings.Contains(err.Error(), "leaves out "+tt.want+",")
+		if isRightlyAccepted := err == nil && tt.want == ""; !isRefused && !isRightlyAccepted {
+			t.Errorf("%s: got %v, want the fields %q", name, err, tt.want)
 		}
 	}
 }

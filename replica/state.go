@@ -16,28 +16,10 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/errcode"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/loggedcall"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/memberstats"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/jsonstate"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/paniclog"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/admission"
 )
-
-// Object is a Go value that package replica can replicate.  The methods of this interface are not
-// exposed.
-type Object interface {
-	// Snapshot returns the whole state.  Equal states should give equal bytes, since replicas
-	// compare them to detect divergence: [encoding/json] sorts maps, and [encoding/gob] does not.
-	// No other method runs meanwhile.
-	//
-	// JSON leaves out unexported fields.  If the snapshot is the JSON of the object itself, [Serve]
-	// warns of those that lack the tag json:"-".
-	Snapshot() ([]byte, error)
-	// Restore replaces the state with one that Snapshot returned, perhaps on another machine.  It
-	// must not retain the slice, nor anything of the earlier state: [encoding/json.Unmarshal] keeps
-	// the entries of a map, so reset the object first.
-	//
-	// The replica then calls Snapshot.  If that shows that Restore has kept old state or dropped
-	// some, [Serve] fails.  If the bytes may differ for another reason, it only logs a warning.
-	Restore(state []byte) error
-}
 
 // state is the replicated state: the object and its reply cache.  It is a function of the log.
 type state struct {
@@ -61,9 +43,12 @@ type state struct {
 	tracksReplies bool    // the replica is in primary mode
 	newReplies    []reply // with tracksReplies, the additions to results since the last save or restore
 
+	policy         lossPolicy
+	isUnverifiable bool // Snapshot is not deterministic
+
 	isAtomic bool   // a call that fails is undone
-	undo     []byte // with isAtomic, the object's snapshot before the next call
-	spoiled  error  // why a call could not be undone
+	undo     []byte // with isAtomic, the object's snapshot after the last call; nil after a restore
+	spoiled  error  // why a call could not be undone; the object is then unusable, but undo is right
 }
 
 func newState(object Object, methods map[string]*expose.Method, logger *slog.Logger) *state {
@@ -73,9 +58,7 @@ func newState(object Object, methods map[string]*expose.Method, logger *slog.Log
 	}
 	initial, _ := s.snapshotObject()  // an object may become savable only by its first call
 	s.initial = slices.Clone(initial) // Snapshot may reuse its buffer
-	s.undo = s.initial
 	s.build = identifyBuild(initial)
-	s.warnOfOmittedFields()
 	return s
 }
 
@@ -224,20 +207,26 @@ func (o outcome) value(s python.Serializer) (any, error) {
 	return nil, fmt.Errorf("replica: exception is %s", python.TypeName(v))
 }
 
-// snapshot returns the object's own snapshot, and the whole state in the form that restore takes.
+// snapshot returns what replicas compare of the object's snapshot, and the whole state in the form that restore takes.
 func (s *state) snapshot() (object, all []byte, err error) {
 	m, err := s.image()
 	if err != nil {
 		return nil, nil, err
 	}
+	if _, isJSON := s.object.(jsonObject); isJSON {
+		// Two fields may point to one global value on this replica, and to a restored copy and that value on another.
+		return jsonstate.Values(m.object), m.encode(), nil
+	}
 	return m.object, m.encode(), nil
 }
 
-// image takes the object's snapshot.  The result shares the reply cache with s.
-func (s *state) image() (*image, error) {
-	object, err := s.snapshotObject()
-	if err != nil {
-		return nil, err
+// image takes the object's snapshot, unless an atomic call has just done so.  The result is valid until the next call.
+func (s *state) image() (_ *image, err error) {
+	object := s.undo
+	if object == nil {
+		if object, err = s.snapshotObject(); err != nil {
+			return nil, err
+		}
 	}
 	return &image{time: s.time, sum: s.sum, build: s.build, votes: s.votes, results: s.results, object: object}, nil
 }

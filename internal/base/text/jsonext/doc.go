@@ -1,3 +1,2 @@
-// Package jsonext adds what encoding/json lacks: it forwards a number exactly as it was written, and
-// finds the fields of a type that encoding/json silently leaves out.
+// Package jsonext adds what encoding/json lacks: it forwards a number exactly as it was written.
 package jsonext

@@ -1,9 +1,11 @@
-package jsonext
+package jsonstate
 
 import (
 	"cmp"
 	"encoding"
 	"encoding/json/v2"
+	"fmt"
+	"log/slog"
 	"reflect"
 	"slices"
 	"strings"
@@ -18,7 +20,27 @@ import (
 func OmittedFields(t reflect.Type) []string {
 	w := walker{seen: map[value]bool{}}
 	w.walk(value{t, false}, "")
+	for i, path := range w.omitted {
+		w.omitted[i] = strings.TrimPrefix(path, ".")
+	}
 	return w.omitted
+}
+
+// OmissionError returns the error for a state that leaves out the given fields, or nil if there are none.
+func OmissionError(paths []string) error {
+	const most = 10 // A handle such as an sql.DB has dozens.
+	if len(paths) == 0 {
+		return nil
+	}
+	var names []string
+	for _, path := range paths[:min(len(paths), most)] {
+		names = append(names, strings.TrimPrefix(path, "."))
+	}
+	if len(paths) > most {
+		names = append(names, fmt.Sprintf("and %d more", len(paths)-most))
+	}
+	return fmt.Errorf(`the object's JSON leaves out %s, so a restart would lose their values: export each field under a name of its own, `+
+		`or, if it holds no state, tag it or a field that contains it json:"-"`, strings.Join(names, ", "))
 }
 
 // value is a type as the encoder meets it.  Methods with a pointer receiver apply only if it is addressable.
@@ -54,10 +76,14 @@ type walker struct {
 }
 
 func (w *walker) walk(v value, path string) {
-	if w.seen[v] || v.marshalsItself() || holdsNoData(v.Type) {
+	if w.seen[v] || holdsNoData(v.Type) {
 		return
 	}
 	w.seen[v] = true
+	if v.marshalsItself() {
+		w.omitted = append(w.omitted, hiddenByEmbedded(v.indirect().Type, path)...)
+		return
+	}
 	switch v.Kind() {
 	case reflect.Pointer:
 		w.walk(v.indirect(), path)
@@ -68,10 +94,11 @@ func (w *walker) walk(v value, path string) {
 	case reflect.Map:
 		w.walk(value{v.Elem(), false}, path+"[]")
 	case reflect.Struct:
-		fields := flatten(v, path, nil)
-		for _, f := range fields {
-			if f.key == "" || slices.ContainsFunc(fields, f.yieldsTo) {
-				w.omitted = append(w.omitted, strings.TrimPrefix(f.path, "."))
+		var fields flattener
+		fields.add(v, path, nil, nil)
+		for _, f := range fields.found {
+			if fields.omits(f) {
+				w.omitted = append(w.omitted, f.path)
 			} else {
 				w.walk(f.value, f.path)
 			}
@@ -86,7 +113,14 @@ type field struct {
 	key      string // empty if the field is unexported
 	depth    int    // the number of embedded structs around it
 	isTagged bool   // the key comes from a tag
+
+	name              string // as declared
+	index             []int
+	options           []string // those of the tag
+	isEmbeddedPointer bool
 }
+
+func (f field) hasOption(name string) bool { return slices.Contains(f.options, name) }
 
 // yieldsTo reports whether other keeps f from being written, by the rules of encoding/json.
 func (f field) yieldsTo(other field) bool {
@@ -99,31 +133,60 @@ func (f field) yieldsTo(other field) bool {
 	return other.isTagged || !f.isTagged
 }
 
-// flatten returns the fields of the struct v that should be saved, including the fields of embedded
-// structs.  outer lists the structs that embed v.
-func flatten(v value, path string, outer []reflect.Type) (fields []field) {
+// flattener collects the fields of a struct, including the fields of embedded structs.
+type flattener struct {
+	keepsPointers bool    // an embedded pointer counts as one field
+	found         []field // those that should be saved
+	skipped       [][]int // the indexes of the others
+}
+
+// add adds the fields of the struct v, which has the given index.  outer lists the structs that embed v.
+func (fl *flattener) add(v value, path string, index []int, outer []reflect.Type) {
 	for declared := range v.Fields() {
-		tag := declared.Tag.Get("json")
-		if tag == "-" || declared.Name == "_" || holdsNoData(declared.Type) {
+		index := slices.Concat(index, declared.Index)
+		if isSkipped(declared) {
+			fl.skipped = append(fl.skipped, index)
 			continue
 		}
-		name, options, _ := strings.Cut(tag, ",")
-		f := field{value: value{declared.Type, v.isAddressable}, path: path + "." + declared.Name, depth: len(outer), isTagged: name != ""}
+		name, options, _ := strings.Cut(declared.Tag.Get("json"), ",")
+		f := field{
+			value: value{declared.Type, v.isAddressable}, path: path + "." + declared.Name, depth: len(outer), isTagged: name != "",
+			name: declared.Name, index: index, options: strings.Split(options, ","),
+		}
 		inner := f.value.indirect()
-		isEmbedded := declared.Anonymous || declared.IsExported() && slices.Contains(strings.Split(options, ","), "embed")
+		isEmbedded := declared.Anonymous || declared.IsExported() && f.hasOption("embed")
 		embedsStruct := isEmbedded && inner.Kind() == reflect.Struct
 		if embedsStruct && !f.isTagged {
-			if !slices.Contains(outer, v.Type) { // a struct may embed a pointer to itself
-				fields = append(fields, flatten(inner, f.path, append(outer, v.Type))...)
+			f.isEmbeddedPointer = declared.Type.Kind() == reflect.Pointer
+			if !f.isEmbeddedPointer || !fl.keepsPointers {
+				if !slices.Contains(outer, v.Type) { // a struct may embed a pointer to itself
+					fl.add(inner, f.path, index, append(outer, v.Type))
+				}
+				continue
 			}
-			continue
 		}
 		if declared.IsExported() || embedsStruct {
 			f.key = cmp.Or(name, declared.Name)
 		}
-		fields = append(fields, f)
+		fl.found = append(fl.found, f)
 	}
-	return fields
+}
+
+// omits reports whether JSON leaves out a field that was found.
+func (fl *flattener) omits(f field) bool {
+	return f.key == "" || slices.ContainsFunc(fl.found, f.yieldsTo)
+}
+
+// fieldsOf returns the fields of a struct that should be saved.
+func fieldsOf(t reflect.Type) []field {
+	var fields flattener
+	fields.add(value{t, true}, "", nil, nil)
+	return fields.found
+}
+
+// isSkipped reports whether a field is no part of the state.
+func isSkipped(f reflect.StructField) bool {
+	return f.Tag.Get("json") == "-" || f.Name == "_" || holdsNoData(f.Type)
 }
 
 // holdsNoData reports whether a type only serves the running process, as a lock or a logger does, or is a
@@ -139,7 +202,7 @@ func holdsNoData(t reflect.Type) bool {
 	}
 	switch t.PkgPath() {
 	case "context", "log", "log/slog":
-		return true
+		return t != reflect.TypeFor[slog.Level]()
 	case "sync":
 		return t != reflect.TypeFor[sync.Map]()
 	case "time":

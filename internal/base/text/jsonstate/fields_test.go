@@ -1,6 +1,6 @@
 //lint:file-ignore U1000 Only reflection reads the fields of these types.
 
-package jsonext
+package jsonstate
 
 import (
 	"context"
@@ -85,6 +85,10 @@ func TestOmittedFields(t *testing.T) {
 			Share ratio
 			Color color
 		}{}, ""},
+		"an embedded marshaler hides its neighbours": {&struct {
+			time.Time
+			Note string
+		}{}, "Note"},
 		"left out on purpose": {&struct {
 			cache int  `json:"-"`
 			Last  item `json:"-"`

@@ -1,0 +1,43 @@
+package replica
+
+import (
+	"testing"
+	"testing/synctest"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/builds"
+)
+
+func TestCheckMode(t *testing.T) {
+	t.Parallel()
+	snapshotPart := part{mark: 7, parts: 1}.event()
+	for name, tt := range map[string]struct {
+		log, snapshots        [][]byte
+		ofActive, ofPrimaries error
+	}{
+		"new":                    {},
+		"foreign events":         {log: [][]byte{nil, nil}},
+		"calls":                  {log: [][]byte{nil, {builds.KindCalls}}, ofPrimaries: errStoredAsActive},
+		"a build's claim":        {log: [][]byte{builds.ClaimRecord("v")}, ofPrimaries: errStoredAsActive},
+		"claimed calls":          {log: [][]byte{{builds.KindClaimedCalls}}, ofPrimaries: errStoredAsActive},
+		"only a snapshot":        {snapshots: [][]byte{snapshotPart}, ofPrimaries: errStoredAsActive},
+		"a primary's purged log": {log: [][]byte{{kindState}}, snapshots: [][]byte{eventDrained}, ofActive: errStoredAsPrimary},
+		"only a handover":        {snapshots: [][]byte{eventDrained}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			logOf := func(records [][]byte) *fakeLog {
+				l := newFakeLog()
+				l.first = 8
+				for _, record := range records {
+					l.append(t.Context(), 0, record)
+				}
+				return l
+			}
+			c := config{log: logOf(tt.log), snapshots: logOf(tt.snapshots)}
+			for isPrimary, want := range map[bool]error{false: tt.ofActive, true: tt.ofPrimaries} {
+				if err := checkMode(t.Context(), c, isPrimary); err != want {
+					t.Errorf("%s, with Primary %t: got %v, want %v", name, isPrimary, err, want)
+				}
+			}
+		})
+	}
+}
