@@ -7,6 +7,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/builds"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
@@ -38,10 +39,14 @@ type JoinOptions struct {
 // object is registered under the name, it becomes the group's first member.
 func (c *Client) Join(ctx context.Context, group string, uri python.URI, opts JoinOptions) (member string, err error) {
 	if member, err = c.join(ctx, group, uri, opts); err == nil {
-		c.memberships.add(memberKey{group, member}, membership{opts.Lease, uri.String(), func(ctx context.Context) error {
+		joinAgain := func(ctx context.Context) error {
 			_, err := c.join(ctx, group, uri, opts)
 			return err
-		}})
+		}
+		c.memberships.add(memberKey{group, member}, membership{opts.Lease, uri.String(), joinAgain})
+		if opts.checks != nil {
+			opts.checks.joins.Store(group, joinAgain)
+		}
 	}
 	return member, err
 }
@@ -118,6 +123,8 @@ type MemberHealth struct {
 
 // Members returns all members of a group with their health, including those that cannot be called.
 // To call a group, use [Client.Group].
+//
+// A replica that waits to take over from another build is alive and a standby, and its Reason names its build.
 func (c *Client) Members(ctx context.Context, group string) ([]MemberHealth, error) {
 	list, err := c.readMembers(ctx, group)
 	if errors.Is(err, python.AttributeError) { // a stock name server
@@ -126,7 +133,11 @@ func (c *Client) Members(ctx context.Context, group string) ([]MemberHealth, err
 	}
 	var members []MemberHealth
 	for _, m := range list.members {
-		members = append(members, m.MemberHealth)
+		health := m.MemberHealth
+		if builds.ParseStanding(m.Reason).IsStandby() {
+			health.Alive, health.Standby = true, true
+		}
+		members = append(members, health)
 	}
 	return members, err
 }

@@ -5,11 +5,13 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/builds"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/deadline"
 	"github.com/pyro-cluster/pyro-cluster/internal/client/guard"
@@ -22,7 +24,7 @@ const (
 )
 
 // readiness runs [ServeOptions].Health, and reports the results to the nodes.  The members are also
-// unready while their guard has a problem.
+// unready while their guard has a problem, and while they are replicas that do not serve.
 type readiness struct {
 	health func(context.Context) error // may be nil
 	guard  *guard.Guard                // may be nil
@@ -33,10 +35,12 @@ type readiness struct {
 	logger   *slog.Logger
 
 	running    chan string // gets the problem of the check in progress; nil if there is none
+	isFailing  bool        // the last check failed
 	unreported bool        // the last report failed
 
 	// Joins use these too.
 	problem         atomic.Value // a string: why the members are unready; empty if they are ready
+	joins           sync.Map     // for each group a func(context.Context) error, which repeats the member's last join
 	isListedUnready atomic.Bool  // the nodes may have a problem on record
 }
 
@@ -91,13 +95,17 @@ func (r *readiness) check(ctx context.Context) {
 		problem = errHealthTimeout.Error()
 	case <-ctx.Done():
 	}
-	switch before := r.currentProblem(); {
+	switch {
 	case ctx.Err() != nil:
 		return
-	case problem != "" && before == "":
+	case problem != "" && !r.isFailing:
 		r.logger.Warn("the health check fails", slog.String("error", problem))
-	case problem == "" && before != "":
+	case problem == "" && r.isFailing:
 		r.logger.Info("the health check passes again")
+	}
+	r.isFailing = problem != ""
+	if problem == "" && r.standing != nil {
+		problem = clipProblem(r.standing().String())
 	}
 	r.problem.Store(problem)
 }
@@ -113,8 +121,7 @@ func (r *readiness) run(ctx context.Context, result chan<- string) {
 		if p := recover(); p != nil {
 			problem = fmt.Sprint("panic: ", p)
 		}
-		text := []rune(problem) // the conversion also replaces invalid UTF-8
-		result <- string(text[:min(len(text), maxProblem)])
+		result <- clipProblem(problem)
 	}()
 	var err error
 	if r.guard != nil {
@@ -127,12 +134,14 @@ func (r *readiness) run(ctx context.Context, result chan<- string) {
 		err = context.Cause(ctx)
 	}
 	problem = ""
-	if r.standing != nil {
-		problem = r.standing().String()
-	}
 	if err != nil {
 		problem = cmp.Or(err.Error(), "the health check fails")
 	}
+}
+
+func clipProblem(problem string) string {
+	text := []rune(problem) // the conversion also replaces invalid UTF-8
+	return string(text[:min(len(text), maxProblem)])
 }
 
 // report sends r.problem for each member, and warns when that begins to fail.
@@ -143,7 +152,7 @@ func (r *readiness) report(ctx context.Context) {
 	}
 	var failed error
 	for group, uri := range r.uris {
-		if err := r.ns.callPeriodic(ctx, "report", nil, group, uri.String(), map[string]any{"unready": problem}); err != nil {
+		if err := r.reportMember(ctx, group, uri, problem); err != nil {
 			failed = err
 		}
 	}
@@ -154,4 +163,27 @@ func (r *readiness) report(ctx context.Context) {
 	if problem != "" || r.unreported {
 		r.isListedUnready.Store(true)
 	}
+}
+
+// reportMember sends the problem of one member.  The nodes record only whether there is one.  Other replicas and the
+// status depend on the text of a standing, so a member joins again if the nodes have another.
+func (r *readiness) reportMember(ctx context.Context, group string, uri python.URI, problem string) error {
+	var listed *struct {
+		Reason string `pyro:"reason"`
+	}
+	err := r.ns.callPeriodic(ctx, "report", &listed, group, uri.String(), map[string]any{"unready": problem})
+	if err != nil || listed == nil {
+		return err
+	}
+	recorded, isUnready := strings.CutPrefix(listed.Reason, fsm.UnreadyPrefix)
+	isStale := isUnready && !strings.HasPrefix(problem, recorded) // The nodes may have shortened it.
+	concernsStanding := builds.ParseStanding(recorded) != builds.ParseStanding(problem)
+	if join, ok := r.joins.Load(group); ok && isStale && concernsStanding {
+		if err := join.(func(context.Context) error)(ctx); err != nil {
+			return err
+		}
+		// Nodes of 0.10 have now listed the member as alive.
+		return r.ns.callPeriodic(ctx, "report", nil, group, uri.String(), map[string]any{"unready": problem})
+	}
+	return nil
 }

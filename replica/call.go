@@ -44,8 +44,9 @@ func (c *call) read(r *varint.Reader) {
 	c.args = r.Bytes()
 }
 
-// readCalls decodes a kindCalls event.  The caller has already read the kind byte.
-func readCalls(r *varint.Reader) (head callsHead, calls []call, err error) {
+// readCalls decodes what follows the prefix of an event with calls.
+func readCalls(body []byte) (head callsHead, calls []call, err error) {
+	r := newReader(body)
 	head.read(r)
 	for r.More() && r.Err() == nil {
 		c := call{unintercepted: head.batch < firstBatch}

@@ -1,16 +1,19 @@
 package replica
 
-import "github.com/pyro-cluster/pyro-cluster/internal/base/protocol/varint"
+import (
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/builds"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/varint"
+)
 
-// The first byte of an event in the log is its kind.
+// The first byte of an event in the log is its kind.  Package builds has the kinds 8 and 9.
 const (
-	kindCalls = iota + 1 // calls, which all replicas run
-	kindJoin             // a replica has joined
-	kindLeave            // a replica has left
-	kindMark             // replicas compare their states here
-	kindVote             // a replica's checksums at a mark
-	kindClaim            // a replica becomes the active one, and the others stand by
-	kindState            // a part of the active replica's state
+	kindCalls = iota + builds.KindCalls // calls, which all replicas run
+	kindJoin                            // a replica has joined
+	kindLeave                           // a replica has left
+	kindMark                            // replicas compare their states here
+	kindVote                            // a replica's checksums at a mark
+	kindClaim                           // a replica becomes the active one, and the others stand by
+	kindState                           // a part of the active replica's state
 )
 
 func readMember(r *varint.Reader) (m memberID) {
@@ -34,19 +37,44 @@ func readVote(r *varint.Reader) (v vote) {
 	return v
 }
 
-// The steps of a state transfer.  They are encoded as votes on marks that never exist.
+// The steps of a state transfer, and digests.  They are encoded as votes on marks that never exist, so that
+// replicas ignore those that they do not know.
 //
 // Stored data: logs hold the steps in this encoding.
 const (
-	stepRequest uint64 = 1<<63 + iota // the member wants a snapshot
+	stepRequest uint64 = 1<<63 + iota // the member wants a snapshot, or to know who serves
 	stepOffer                         // the member can save one
 	stepOrder                         // the member must save one at this event
+	stepDigest                        // the checksum of the member's answers up to an event
 )
 
-// transferEvent returns a step of a state transfer.  In an offer, joined is the number of the
-// member's join event.
-func transferEvent(step uint64, m memberID, joined uint64) []byte {
-	return (&vote{step, m, checksums{object: joined}}).event()
+// stepEvent returns a request or an order.
+func stepEvent(step uint64, m memberID) []byte { return (&vote{mark: step, member: m}).event() }
+
+// phase is how far a replica is with stopping.
+type phase uint32
+
+const (
+	phaseOpen     phase = iota // It takes calls.  The offers of releases up to 0.10 always say this.
+	phaseDraining              // It finishes the calls that it has accepted.
+	phaseDrained               // It writes no more calls.
+)
+
+// offer is a serving replica's answer to a request.
+type offer struct {
+	member memberID
+	joined uint64 // the number of the member's join event
+	phase  phase
+}
+
+func (o offer) event() []byte {
+	return (&vote{stepOffer, o.member, checksums{uint32(o.phase), o.joined}}).event()
+}
+
+// readOffer reports false unless e is an offer.
+func readOffer(e event) (o offer, ok bool) {
+	step := readStep(e)
+	return offer{step.member, step.checksums.object, phase(step.checksums.results)}, step.mark == stepOffer
 }
 
 // readStep decodes a step of a state transfer.  It returns the zero vote unless e is a kindVote
@@ -64,7 +92,7 @@ func readStep(e event) vote {
 // interceptor when it applied a call instead of before logging it.
 const firstBatch = 1 << 48
 
-// callsHead begins an event with calls.
+// callsHead follows the prefix of an event with calls.
 type callsHead struct {
 	member memberID // the replica that wrote the event
 	batch  uint64   // sequence number among that replica's batches
@@ -72,7 +100,7 @@ type callsHead struct {
 }
 
 func (h *callsHead) append(b []byte) []byte {
-	b = append(append(b, kindCalls), h.member[:]...)
+	b = append(b, h.member[:]...)
 	return append(varint.AppendUint(b, h.batch), h.seed[:]...)
 }
 

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -156,8 +157,9 @@ type bank struct {
 	Odd        int `json:"-"` // added to each deposit: a replica with another program
 	Times      []int64
 	onSnapshot func()
-	random     bool `json:"-"` // Snapshot is not deterministic
-	n          int  `json:"-"`
+	refuses    string `json:"-"` // Restore fails for a state with this text
+	random     bool   `json:"-"` // Snapshot is not deterministic
+	n          int    `json:"-"`
 }
 
 func (b *bank) Deposit(account string, amount int) (int, error) {
@@ -201,7 +203,10 @@ func (b *bank) Snapshot() ([]byte, error) {
 }
 
 func (b *bank) Restore(state []byte) error {
-	*b = bank{Odd: b.Odd, onSnapshot: b.onSnapshot, random: b.random, n: b.n}
+	if b.refuses != "" && bytes.Contains(state, []byte(b.refuses)) {
+		return errors.New("this build refuses " + b.refuses)
+	}
+	*b = bank{Odd: b.Odd, refuses: b.refuses, onSnapshot: b.onSnapshot, random: b.random, n: b.n}
 	return json.Unmarshal(state, b)
 }
 
@@ -239,11 +244,12 @@ type testbed struct {
 	log, snapshots *fakeLog
 	marks          snapshotThresholds
 	maxAge         time.Duration
+	build          string         // that of the replicas that start from now on
 	options        expose.Options // used by the replicas that start from now on
 }
 
 func newTestbed(t *testing.T) *testbed {
-	return &testbed{t: t, options: bankOptions, log: newFakeLog(), snapshots: newFakeLog(), marks: snapshotThresholds{calls: 1 << 30, bytes: 1 << 30}}
+	return &testbed{t: t, build: "v1", options: bankOptions, log: newFakeLog(), snapshots: newFakeLog(), marks: snapshotThresholds{calls: 1 << 30, bytes: 1 << 30}}
 }
 
 func (w *testbed) start(b *bank) *site {
@@ -257,7 +263,7 @@ func (w *testbed) startAt(log eventLog, b *bank) *site {
 }
 
 func (w *testbed) config(log eventLog) config {
-	return config{log: log, snapshots: w.snapshots, marks: w.marks, maxAge: w.maxAge, logger: slog.New(slog.NewTextHandler(w.t.Output(), nil))}
+	return config{build: w.build, log: log, snapshots: w.snapshots, marks: w.marks, maxAge: w.maxAge, logger: slog.New(slog.NewTextHandler(w.t.Output(), nil))}
 }
 
 func (w *testbed) serve(b *bank, run func(*state) engine) *site {

@@ -94,7 +94,7 @@ func TestReplicasOfATopic(t *testing.T) {
 	log, snapshots := openLogs(t)
 	w := newTestbed(t)
 	run := func(s *state) engine {
-		return newMember(s, config{log: log, snapshots: snapshots, marks: snapshotThresholds{calls: 10, bytes: 1 << 30}, logger: slog.New(slog.NewTextHandler(t.Output(), nil))})
+		return newMember(s, config{build: "v1", log: log, snapshots: snapshots, marks: snapshotThresholds{calls: 10, bytes: 1 << 30}, logger: slog.New(slog.NewTextHandler(t.Output(), nil))})
 	}
 	a, b := w.serve(&bank{}, run), w.serve(&bank{}, run)
 	for i := range 50 {

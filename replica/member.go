@@ -15,7 +15,9 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/builds"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/servedcall"
+	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
 // ErrDisagrees means that this replica's state has diverged from that of the majority, although it
@@ -41,33 +43,44 @@ type snapshotThresholds struct{ calls, bytes int }
 // member is a replica that runs all calls in the log.
 //
 // Callers add their calls to the queue.  Several goroutines append the queue to the log, one reads
-// the log, and one applies it and wakes the callers.
+// the log, and one applies it and wakes the callers.  While another build has claimed the log, that
+// goroutine only watches it (member_standby.go).
 type member struct {
 	config
+	group       group
+	replayable  []uint64 // the last offsets of the tails that the operator has accepted
+	door        door
+	digests     digests
 	id          memberID
 	gate        *gate
 	queue       queue
 	readIndexer readIndexer
 	saving      sync.WaitGroup // the goroutines that save snapshots
 
-	object  rwLock // guards state; write-locked to run calls, read-locked by reads
-	state   *state
-	spoiled bool // a Restore has failed, so the replica is about to stop; guarded by object
+	object rwLock // guards state; write-locked to run calls, read-locked by reads
+	state  *state
 
 	progress
 
 	batches atomic.Uint64 // last batch number; the sequence has gaps
 	asked   atomic.Uint64 // 1 + the mark after which this replica has requested the next one
 
-	joined        atomic.Uint64 // number of this replica's join; zero before it
-	noOffersUntil atomic.Int64  // no snapshot is offered before this time, in Unix nanoseconds
-	hasLeft       atomic.Bool   // the replica no longer offers snapshots
-	lacksMethod   atomic.Bool   // the replica cannot apply the next event
+	joined        atomic.Uint64 // number of this replica's join; zero while it does not serve
+	phase         atomic.Uint32
+	noOffersUntil atomic.Int64 // no snapshot is offered before this time, in Unix nanoseconds
+	hasLeft       atomic.Bool  // the replica no longer offers snapshots
+	lacksMethod   atomic.Bool  // the replica cannot apply the next event
 
-	writing sync.Mutex            // guards what follows
+	requested chan struct{}  // size 1; another replica has sent a request
+	yielded   chan struct{}  // closed when the replica should make way for a standby
+	final     chan *snapshot // size 1; gets the snapshot at the release, or nil if Snapshot fails
+
+	writing sync.Mutex            // guards what follows, and changes of door.claim
 	written map[uint64][]*pending // calls that may be in the log, by batch
 
 	// Only the goroutine that applies the log uses these.
+	claim    builds.Claim  // the claim at the last applied event
+	ownClaim builds.Claim  // the claim under which the replica serves, or is about to
 	snapshot *snapshot     // taken at the last mark; held until the vote decides who saves it
 	worked   time.Duration // time spent in methods since the last call that this replica submitted
 	unstable bool          // Snapshot is not deterministic
@@ -94,60 +107,31 @@ func newMember(s *state, c config) *member {
 	m.gate = newGate(s, m.isLogged)
 	m.queue.wake = make(chan struct{}, 1)
 	m.readIndexer.log = c.log
+	m.group.list = func(context.Context) ([]naming.MemberHealth, error) { return nil, nil }
+	m.door.knock, m.digests.due = make(chan struct{}, 1), make(chan struct{}, 1)
+	m.requested, m.yielded, m.final = make(chan struct{}, 1), make(chan struct{}), make(chan *snapshot, 1)
 	m.stopped = make(chan struct{})
 	return m
 }
 
 func (m *member) start(ctx context.Context) (wait func() error) {
 	end := func() {
+		m.door.lock()
 		m.queue.stop(errStopping)
 		m.settle(func(*pending) (*outcome, bool) { return nil, true })
 		m.saving.Wait()
 	}
-	return m.run(ctx, &m.readIndexer, end, append(slices.Repeat([]func(context.Context) error{m.write}, writers), m.follow)...)
+	loops := slices.Repeat([]func(context.Context) error{m.write}, writers)
+	return m.run(ctx, &m.readIndexer, end, append(loops, m.follow, m.sendDigests, m.yieldIfSidelined)...)
 }
 
-// join waits until the replica has caught up with the log, and then announces it to the others.
-func (m *member) join(ctx context.Context) error {
-	_, last, err := m.log.bounds(ctx)
-	if err == nil {
-		err = m.waitApplied(ctx, last)
-	}
-	if err == nil {
-		err = m.log.append(ctx, 0, appendMember(kindJoin, m.id))
-	}
-	return err
-}
-
-// retire implements engine.  It has a snapshot saved for the replica's successor, and tells the others
-// that they need not wait for its votes.
-func (m *member) retire(ctx context.Context, finish func()) error {
-	finish()
-	// The timeout makes the replica give up quickly if the nodes are unreachable.  Otherwise it takes
-	// the object's lock to wait for a slow call, which Serve has to wait for anyway.
-	asking, cancel := context.WithTimeout(ctx, leaveTimeout)
-	defer cancel()
-	if _, _, err := m.log.bounds(asking); err != nil {
-		return err
-	}
-	if err := m.object.RLock(ctx); err != nil {
-		return err
-	}
-	m.object.RUnlock()
-
-	if err := m.finalSnapshot(ctx); err != nil {
-		m.logger.Warn("no fresh snapshot for the next replica", slog.Any("error", err))
-	}
-	m.hasLeft.Store(true)
-	ctx, cancel = context.WithTimeout(ctx, leaveTimeout)
-	defer cancel()
-	return m.log.append(ctx, 0, appendMember(kindLeave, m.id))
-}
+// join waits until the replica serves, or knows that it has to wait for another build.
+func (m *member) join(ctx context.Context) error { return m.door.awaitVerdict(ctx) }
 
 // change replicates a call, and returns its outcome on this replica.
 func (m *member) change(ctx context.Context, p *pending) (outcome, error) {
-	if m.lacksMethod.Load() {
-		p.turnAway(errLacksMethod)
+	if err := m.admit(ctx); err != nil {
+		m.turnAway(p, err)
 		return p.outcome, p.err
 	}
 	o, err := m.gate.submit(ctx, &m.queue, p)
@@ -155,6 +139,22 @@ func (m *member) change(ctx context.Context, p *pending) (outcome, error) {
 		err = &servedcall.NotRunError{Err: err}
 	}
 	return o, err
+}
+
+// admit returns nil once the replica serves, or why its callers should go to another.
+func (m *member) admit(ctx context.Context) error {
+	if m.lacksMethod.Load() {
+		return errLacksMethod
+	}
+	return m.door.enter(ctx)
+}
+
+// turnAway fails a call that no replica will run.
+func (m *member) turnAway(p *pending, err error) {
+	if p.oneway {
+		m.logger.Error("a one-way call is lost", slog.String("method", p.method), slog.Any("error", err))
+	}
+	p.turnAway(err)
 }
 
 // isLogged searches the events that this replica has not yet applied for a call.
@@ -165,9 +165,9 @@ func (m *member) isLogged(ctx context.Context, k callKey) (found bool, err error
 		return false, err
 	}
 	err = scan(ctx, m.log, next, func(e event) bool {
-		found = e.number != next // the call may have been in a purged event
-		if r := newReader(e.data); !found && r.Byte() == kindCalls {
-			_, calls, _ := readCalls(r)
+		found = e.number != next                                              // the call may have been in a purged event
+		if body, _ := (builds.Claim{}).Calls(e.data); !found && body != nil { // A void call may count as logged.
+			_, calls, _ := readCalls(body)
 			found = slices.ContainsFunc(calls, func(c call) bool { return c.key() == k })
 		}
 		next++
@@ -179,8 +179,8 @@ func (m *member) isLogged(ctx context.Context, k callKey) (found bool, err error
 // read calls f, which reads the object, once this replica has applied all calls that were answered
 // more than maxAge ago.
 func (m *member) read(ctx context.Context, _ string, f func() (any, error)) (any, error) {
-	if m.lacksMethod.Load() {
-		return nil, &servedcall.NotRunError{Err: errLacksMethod}
+	if err := m.admit(ctx); err != nil {
+		return nil, &servedcall.NotRunError{Err: err}
 	}
 	last, err := m.readIndexer.last(ctx, m.maxAge)
 	if err == nil {
@@ -193,7 +193,7 @@ func (m *member) read(ctx context.Context, _ string, f func() (any, error)) (any
 		return nil, err
 	}
 	defer m.object.RUnlock()
-	if m.spoiled {
+	if m.door.claim.Load() == nil {
 		return nil, errStopping
 	}
 	return f()
@@ -208,7 +208,8 @@ const writers = 8
 func (m *member) write(ctx context.Context) error {
 	for {
 		batch := m.batches.Add(1)
-		event, calls := m.queue.take(m.id, batch)
+		claim := m.door.currentClaim()
+		event, calls := m.queue.take(claim, m.id, batch)
 		if event == nil {
 			select {
 			case <-m.queue.wake:
@@ -219,10 +220,8 @@ func (m *member) write(ctx context.Context) error {
 		}
 		// Register the calls before the append.  The event may be applied before append returns, and
 		// runCalls would then find no callers to wake.
-		if calls != nil {
-			m.writing.Lock()
-			m.written[batch] = calls
-			m.writing.Unlock()
+		if calls != nil && !m.addWritten(claim, batch, calls) {
+			continue
 		}
 		err := m.log.append(ctx, 0, event)
 		switch {
@@ -238,6 +237,20 @@ func (m *member) write(ctx context.Context) error {
 			}
 		}
 	}
+}
+
+// addWritten registers the calls of a batch.  If their claim has ended, it fails them and reports false.
+func (m *member) addWritten(claim builds.Claim, batch uint64, calls []*pending) bool {
+	m.writing.Lock()
+	defer m.writing.Unlock()
+	if claim.Offset != 0 && claim == m.door.currentClaim() {
+		m.written[batch] = calls
+		return true
+	}
+	for _, p := range calls {
+		m.turnAway(p, errHandover)
+	}
+	return false
 }
 
 // takeWritten removes and returns the pending calls of a batch.

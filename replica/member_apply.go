@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/varint"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/builds"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/versions"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/admission"
 )
@@ -18,25 +18,51 @@ import (
 // errGap means that events were purged before the replica read them.
 var errGap = errors.New("replica: purged events are not covered by a snapshot")
 
-// follow applies the log, starting from a fresh snapshot if another replica can save one.  It
-// restores a snapshot again if the events that it needs were purged, or call a method that it lacks.
+// errClaimEnded stops the replay after a release or a new claim.
+var errClaimEnded = errors.New("replica: the claim has ended")
+
+var errPrimaryMode = errors.New("replica: the object is stored in primary mode, and a stored object cannot change its mode: " +
+	"set replica.Options.Primary, or leave out Deterministic in the root package")
+
+// follow waits until this build runs the log, and then applies it.  It starts from a fresh snapshot if another
+// replica can save one.  It begins anew if the claim ends, or if the events that it needs were purged or call a
+// method that it lacks.
 func (m *member) follow(ctx context.Context) error {
-	if err := m.freshSnapshot(ctx); err != nil {
-		m.logger.Info("replaying the calls since the last snapshot", slog.Any("reason", err))
+	hasDonors, err := m.mayHaveDonors(ctx)
+	if err != nil {
+		return err
 	}
-	_, err := m.restore(ctx)
-	for err == nil {
-		err = m.replay(ctx)
+	s := newStandby(m)
+	if hasDonors {
+		s.isAlone = m.freshSnapshot(ctx) == errNoOffer
+	}
+	for {
+		if err := s.await(ctx); err != nil {
+			return err
+		}
+		err := m.serveClaim(ctx, s)
 		if missing, ok := errors.AsType[*missingMethodError](err); ok {
-			err = m.skipBySnapshot(ctx, missing.method)
-		} else if err == errGap {
-			var restored bool
-			if restored, err = m.restore(ctx); err == nil && !restored {
-				return errGap
-			}
+			err = m.awaitSnapshotPast(ctx, missing.method)
+		}
+		if err != nil && err != errGap && err != errClaimEnded {
+			return err
+		}
+		s = newStandby(m)
+	}
+}
+
+// serveClaim applies the log while a claim of this build lasts.  The replica serves from its own join on.
+func (m *member) serveClaim(ctx context.Context, s *standby) error {
+	m.ownClaim = s.Claim
+	if m.door.currentClaim() != s.Claim {
+		if err := m.log.append(ctx, 0, appendMember(kindJoin, m.id)); err != nil {
+			return err
 		}
 	}
-	return err
+	if s.isAlone && s.Tail.Last > m.applied { // Another build may be waiting for a snapshot of these calls.
+		m.queue.post(stepEvent(stepOrder, m.id))
+	}
+	return m.replay(ctx)
 }
 
 // These limit how far a replica reads ahead while it applies earlier events.
@@ -90,16 +116,29 @@ func (m *member) replay(ctx context.Context) error {
 				if e.number != next {
 					return errGap
 				}
+				if _, count := m.claim.Calls(e.data); count && m.claim.Build != m.build {
+					return errClaimEnded // A replica of 0.10 runs the log that this one has released.
+				}
 				if err := m.apply(e); err != nil {
 					return fmt.Errorf("event %d: %w", e.number, err)
 				}
 				m.advance(e.number)
+				if m.hasClaimEnded(e) {
+					return errClaimEnded
+				}
 				next++
 			}
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
 	}
+}
+
+// hasClaimEnded reports whether the replica must stop applying the log after e.  One that has drained goes on after a
+// release, to save the last snapshot.
+func (m *member) hasClaimEnded(e event) bool {
+	isSaving := m.claim.Offset == 0 && m.joined.Load() != 0
+	return e.number > m.ownClaim.Offset && m.claim != m.ownClaim && !isSaving
 }
 
 // apply applies one event.
@@ -115,14 +154,20 @@ func (m *member) apply(e event) error {
 	m.state.tick(e.time)
 	m.state.votes.bytes += len(e.data)
 	switch kind[0] {
-	case kindCalls:
-		return m.runCalls(r)
+	case kindCalls, builds.KindClaimedCalls:
+		if body, count := m.claim.Calls(e.data); count {
+			return m.runCalls(e.number, body)
+		}
+		return nil // The calls are void.  Their writer fails them when it sees the end of their claim.
+	case builds.KindClaim:
+		m.changeClaim(e)
+		return nil
 	case kindJoin:
 		id := readMember(r)
 		m.state.votes.members[id] = m.state.votes.mark
 		m.quietSince = time.Now()
-		if id == m.id {
-			m.joined.Store(e.number)
+		if id == m.id && m.claim == m.ownClaim && m.door.claim.Load() == nil {
+			m.beginServing(e.number)
 		}
 	case kindLeave:
 		delete(m.state.votes.members, readMember(r))
@@ -130,17 +175,63 @@ func (m *member) apply(e event) error {
 		return m.takeSnapshot(e.number, r)
 	case kindVote:
 		return m.countVote(e.number, r)
-	case kindClaim, kindState:
-		return errors.New("replica: other replicas set Options.Primary, and this one does not")
 	default:
-		return fmt.Errorf("replica: a record of kind %d was %w", kind[0], versions.ErrNewer)
+		return checkKind(kind[0])
 	}
 	return r.End()
 }
 
+// checkKind returns an error unless active mode writes events of this kind.
+func checkKind(kind byte) error {
+	switch {
+	case kind == kindClaim, kind == kindState:
+		return errPrimaryMode
+	case kind == 0, kind > builds.KindClaimedCalls:
+		return fmt.Errorf("replica: a record of kind %d was %w", kind, versions.ErrNewer)
+	}
+	return nil
+}
+
+// changeClaim applies a claim or a release.  The replicas of the next claim join anew, and vote among themselves.
+func (m *member) changeClaim(e event) {
+	m.claim = m.claim.After(e.number, e.data)
+	m.state.votes.dismiss()
+	m.snapshot = nil
+	wasServing := m.door.claim.Load() != nil
+	m.endServing(func(p *pending) { m.turnAway(p, errHandover) })
+	if wasServing && m.claim.Offset == 0 && phase(m.phase.Load()) == phaseDrained {
+		m.final <- m.unvotedSnapshot(e.number)
+		return
+	}
+	m.joined.Store(0)
+}
+
+// beginServing lets callers in.  number is that of the replica's join.
+func (m *member) beginServing(number uint64) {
+	m.joined.Store(number)
+	m.writing.Lock()
+	defer m.writing.Unlock()
+	if m.door.open(m.claim) {
+		m.logger.Info("this build has taken over", slog.String("build", m.build))
+	}
+}
+
+// endServing makes callers wait, and fails the calls that may be in the log.
+func (m *member) endServing(fail func(*pending)) {
+	m.writing.Lock()
+	defer m.writing.Unlock()
+	m.door.claim.Store(nil)
+	for _, calls := range m.written {
+		for _, p := range calls {
+			fail(p)
+		}
+	}
+	clear(m.written)
+}
+
 // runCalls runs the calls of an event, and wakes their callers if this replica wrote it.
-func (m *member) runCalls(r *varint.Reader) error {
-	head, calls, err := readCalls(r)
+func (m *member) runCalls(number uint64, body []byte) error {
+	head, calls, err := readCalls(body)
 	if err != nil {
 		return err
 	}
@@ -169,10 +260,11 @@ func (m *member) runCalls(r *varint.Reader) error {
 			m.state.votes.calls++
 		}
 	})
-	v := &m.state.votes
-	if head.member == m.id && m.isMarkDue() && m.asked.Load() <= v.mark {
-		m.asked.Store(v.mark + 1)
-		m.queue.post(appendMark(v.mark))
+	if len(m.state.votes.members) > 1 {
+		m.digests.record(number, m.state.sum, calls)
+	}
+	if head.member == m.id && m.isMarkDue() {
+		m.requestMark()
 	}
 	return nil
 }

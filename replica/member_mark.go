@@ -6,8 +6,7 @@ import (
 )
 
 // quietTime is how long after the last mark, join or restore a replica waits before it requests a mark
-// that only restarts have made necessary.  Slow replicas have voted by then, and a rollout has probably
-// ended.  During a rollout the versions may encode equal states differently, and a vote would stop some.
+// that only restarts have made necessary.  Slow replicas have voted by then, and the restarts have probably ended.
 const quietTime = 5 * time.Minute
 
 // isMarkDue reports whether the replicas should vote on a snapshot, which lets them purge the log.
@@ -20,6 +19,14 @@ func (m *member) isMarkDue() bool {
 	// Replicas that have crashed since the previous mark count in this vote, but not in the next one.
 	lacksVoters := m.snapshot != nil && v.agreed == nil && !v.isDivided()
 	return (isLogLong || lacksVoters) && time.Since(m.quietSince) >= quietTime
+}
+
+// requestMark starts a vote, unless this replica has already asked for the next one.
+func (m *member) requestMark() {
+	if mark := m.state.votes.mark; m.asked.Load() <= mark {
+		m.asked.Store(mark + 1)
+		m.queue.post(appendMark(mark))
+	}
 }
 
 // estimateSkippedBytes returns about how many bytes the log has after the last mark.  A snapshot does not

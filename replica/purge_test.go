@@ -32,7 +32,7 @@ func TestNoPurgeDestroysAnObject(t *testing.T) {
 				w := newTestbed(t)
 				run := func(s *state) engine {
 					logger := slog.New(slog.NewTextHandler(t.Output(), nil))
-					return newEngine(s, config{log: log, snapshots: snapshots, marks: snapshotThresholds{calls: 7, bytes: 500}, logger: logger})
+					return newEngine(s, config{build: "v1", log: log, snapshots: snapshots, marks: snapshotThresholds{calls: 7, bytes: 500}, logger: logger})
 				}
 				const calls = 40
 				first := w.serve(&bank{}, run)

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/builds"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/servedcall"
 )
 
@@ -104,9 +105,12 @@ func (q *queue) post(event []byte) {
 	q.signal()
 }
 
-func (q *queue) signal() {
+func (q *queue) signal() { signal(q.wake) }
+
+// signal wakes the reader of a channel of size 1, without waiting for it.
+func signal(wake chan<- struct{}) {
 	select {
-	case q.wake <- struct{}{}:
+	case wake <- struct{}{}:
 	default:
 	}
 }
@@ -116,7 +120,7 @@ const batchBytes = 256 << 10
 
 // take returns the next event: a posted one, or a batch of calls together with those calls.  The
 // event is nil if the queue is empty.
-func (q *queue) take(member memberID, batch uint64) (event []byte, calls []*pending) {
+func (q *queue) take(claim builds.Claim, member memberID, batch uint64) (event []byte, calls []*pending) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	defer func() {
@@ -141,7 +145,8 @@ func (q *queue) take(member memberID, batch uint64) (event []byte, calls []*pend
 			continue
 		}
 		if calls == nil {
-			event = head.append(make([]byte, 0, min(len(q.calls)*(size+16)+64, batchBytes+size)))
+			event = make([]byte, 0, min(len(q.calls)*(size+16)+80, batchBytes+size))
+			event = head.append(claim.AppendCallsPrefix(event))
 		}
 		event = p.call.append(event)
 		calls = append(calls, p)

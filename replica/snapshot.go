@@ -1,23 +1,26 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/builds"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/varint"
 )
 
 // snapshot is the state right after an event, which is a mark or a step of a state transfer.
 type snapshot struct {
 	mark  uint64
-	after uint64 // the previous mark, up to which the log may be purged; or 0
-	state []byte
+	after uint64 // the event up to which the log may be purged; or 0
+	state []byte // wrapped in the claim at the mark
 }
 
 // takeSnapshot takes a snapshot at a mark, and votes with its checksum.
@@ -32,6 +35,9 @@ func (m *member) takeSnapshot(number uint64, r *varint.Reader) error {
 		return nil
 	}
 	m.skippedBytes, m.quietSince = 0, time.Now()
+	if m.claim != m.ownClaim || m.claim.Offset == 0 {
+		return nil // The vote is among other replicas, whose build may encode the state differently.
+	}
 	if divided && m.isComparable(briefSampling) {
 		m.logger.Error("the replicas disagree, and no state has a majority: none of them saves a snapshot")
 	}
@@ -41,7 +47,7 @@ func (m *member) takeSnapshot(number uint64, r *varint.Reader) error {
 		m.logger.Error("no snapshot", slog.Any("error", err))
 		return nil
 	}
-	m.snapshot = &snapshot{number, after, all}
+	m.snapshot = &snapshot{number, after, m.claim.Wrap(all)}
 	own := vote{number, m.id, checksums{results: m.state.sum}}
 	if !m.unstable {
 		sum := sha256.Sum256(object)
@@ -77,14 +83,20 @@ func (m *member) countVote(number uint64, r *varint.Reader) error {
 		return err
 	}
 	if cast.mark >= stepRequest {
-		if cast.mark == stepOrder && cast.member == m.id {
+		switch {
+		case cast.mark == stepOrder && cast.member == m.id:
 			m.saveUnvoted(number)
+		case cast.mark == stepDigest:
+			m.compareDigest(cast)
 		}
 		return nil
 	}
 	v := &m.state.votes
 	decided := v.count(cast)
 	own, voted := v.of(m.id)
+	if voted && slices.ContainsFunc(v.cast, func(c vote) bool { return c.checksums.results != own.results }) {
+		m.noteDisagreement(v.mark)
+	}
 	if v.agreed == nil || !voted || m.snapshot == nil {
 		return nil
 	}
@@ -176,72 +188,88 @@ func beginSnapshot(ctx context.Context, log eventLog, head part) (uint64, error)
 	}
 }
 
-// readSnapshot returns the newest complete snapshot, or a nil state if there is none.
-func readSnapshot(ctx context.Context, log eventLog) (mark uint64, state []byte, err error) {
-	for read := uint64(0); ; {
+// snapshotReader follows the snapshot topic.  The zero value has read nothing.
+type snapshotReader struct {
+	newest snapshot // the newest complete one; its mark is zero if there is none
+
+	read       uint64                // number of the last event that was read
+	unfinished map[uint64]*assembled // by mark
+}
+
+// assembled holds the first parts of a snapshot.
+type assembled struct {
+	parts uint64
+	data  []byte
+}
+
+// update reads the new events.  If a part was purged before it could be read, there is a newer snapshot, so it goes
+// on until the topic has stopped growing.
+func (s *snapshotReader) update(ctx context.Context, log eventLog) error {
+	for {
 		first, last, err := log.bounds(ctx)
-		if err != nil || last == read {
-			return 0, nil, err
+		if err != nil || first > last || last <= s.read {
+			return err
 		}
-		// If a part was purged before it could be read, there is a newer snapshot, so try again.
-		if mark, state, err = newestOf(ctx, log, first, last); err != nil || state != nil {
-			return mark, state, err
+		var malformed error
+		err = scan(ctx, log, s.read+1, func(e event) bool {
+			s.read, malformed = e.number, s.add(e)
+			return malformed == nil && e.number < last
+		})
+		if err != nil || malformed != nil {
+			return cmp.Or(err, malformed)
 		}
-		read = last
 	}
 }
 
-// newestOf returns the newest complete snapshot among the events from first through last.
-func newestOf(ctx context.Context, log eventLog, first, last uint64) (mark uint64, state []byte, err error) {
-	unfinished := make(map[uint64][]byte)
-	places := make(map[uint64]uint64) // index of the next part, by mark
-	for next := first; next <= last && err == nil; {
-		var events []event
-		if events, err = log.read(ctx, next); err != nil {
-			break
-		}
-		for _, e := range events {
-			next = e.number + 1
-			if e.data == nil {
-				continue
-			}
-			p, err := readPart(e)
-			if err != nil {
-				return 0, nil, fmt.Errorf("replica: snapshot: event %d: %w", e.number, err)
-			}
-			if p.place != places[p.mark] { // the first parts are purged
-				continue
-			}
-			places[p.mark]++
-			unfinished[p.mark] = append(unfinished[p.mark], p.data...)
-			if p.isLast() && p.mark > mark {
-				mark, state = p.mark, unfinished[p.mark]
-				delete(unfinished, p.mark)
-			}
-		}
+func (s *snapshotReader) add(e event) error {
+	if e.data == nil {
+		return nil
 	}
-	return mark, state, err
+	p, err := readPart(e)
+	if err != nil {
+		return fmt.Errorf("replica: snapshot: event %d: %w", e.number, err)
+	}
+	a := cmp.Or(s.unfinished[p.mark], &assembled{})
+	if p.place != a.parts || p.mark <= s.newest.mark { // The first parts are purged, or it is superseded.
+		return nil
+	}
+	a.parts, a.data = a.parts+1, append(a.data, p.data...)
+	if s.unfinished == nil {
+		s.unfinished = make(map[uint64]*assembled)
+	}
+	s.unfinished[p.mark] = a
+	if p.isLast() {
+		s.newest = snapshot{mark: p.mark, state: a.data}
+		maps.DeleteFunc(s.unfinished, func(mark uint64, _ *assembled) bool { return mark <= p.mark })
+	}
+	return nil
 }
 
-// restore restores the newest snapshot, if it is ahead of this replica.
-func (m *member) restore(ctx context.Context) (restored bool, err error) {
-	mark, state, err := readSnapshot(ctx, m.snapshots)
-	if err != nil || mark <= m.applied {
-		return false, err
+// restore replaces the state with a snapshot.  After an error the replica does not serve.
+func (m *member) restore(ctx context.Context, s snapshot) error {
+	claim, state, err := builds.Unwrap(s.state)
+	if err != nil {
+		return err
 	}
 	m.skippedBytes, m.quietSince = m.estimateSkippedBytes(ctx), time.Now()
 	m.object.Lock()
 	defer m.object.Unlock()
 	if err := m.state.restore(state); err != nil {
-		m.spoiled = true
-		return false, err
+		m.abandonClaim()
+		return err
 	}
-	m.snapshot = nil
-	m.state.votes.calls = int(mark - m.state.votes.mark) // an estimate, so that restarts do not postpone the next mark
-	if _, ok := m.state.votes.members[m.id]; ok {
-		m.joined.CompareAndSwap(0, mark)
-	}
+	m.claim, m.snapshot = claim, nil
+	m.state.votes.calls = int(s.mark - m.state.votes.mark) // an estimate, so that restarts do not postpone the next mark
 	m.settle(func(p *pending) (*outcome, bool) { return m.state.results.lookup(p.session, p.sequence) })
-	m.advance(mark)
-	return true, nil
+	if claim != m.door.currentClaim() {
+		m.abandonClaim()
+	}
+	m.advance(s.mark)
+	return nil
+}
+
+// abandonClaim ends the replica's service without having seen the rest of its claim.  So its calls may have run.
+func (m *member) abandonClaim() {
+	m.joined.Store(0)
+	m.endServing(func(p *pending) { p.finish(outcome{}, errHandover) })
 }

@@ -2,9 +2,12 @@ package replica
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -12,16 +15,12 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/deadline"
 )
 
-// State transfer.  Another version of the program may not replay old calls as they ran.  So a
-// replica has a snapshot saved when it starts and stops, and when the log has a method that it lacks.
+// State transfer.  A replica has a snapshot saved when it starts and stops, so that few calls have to be replayed, and
+// when the log has a method that it lacks.
 //
 // It appends a request, which all serving replicas answer with an offer.  It then orders the
-// snapshot from the one that has served longest.  In a rolling upgrade this donor runs the old
-// version, whose snapshots both versions can restore.  Nobody votes on such a snapshot, since the
-// versions may encode equal states differently, and so it does not allow a purge of the log.
-//
-// When all replicas stop together, the donor may leave before it has saved.  The request is then
-// repeated, and in the end the last replica answers its own.
+// snapshot from the one that has served longest.  Nobody votes on such a snapshot, and so it does not
+// allow a purge of the log.
 
 const (
 	firstOfferTimeout = 2 * time.Second
@@ -67,46 +66,38 @@ func (m *member) freshSnapshot(ctx context.Context) error {
 	}
 }
 
-// finalSnapshot requests a snapshot before this replica stops.  If no donor delivers, the replica
-// saves its own state, since the next version would otherwise replay its calls.
-func (m *member) finalSnapshot(ctx context.Context) error {
-	attempt, cancel := context.WithTimeout(ctx, transferTimeout)
-	defer cancel()
-	err := m.requestSnapshot(attempt)
-	if err == nil || !m.canDonate() {
-		return err
-	}
-	attempt, cancel = context.WithTimeout(ctx, transferTimeout)
-	defer cancel()
-	_, last, err := m.log.bounds(attempt)
-	if err != nil {
-		return err
-	}
-	return m.orderSnapshot(attempt, m.id, last)
-}
-
 // requestSnapshot asks the replicas for a snapshot, and waits until one covers the current end of
 // the log.
 func (m *member) requestSnapshot(ctx context.Context) error {
 	for {
-		first, last, err := m.log.bounds(ctx)
-		if err != nil || first > last {
-			return err
+		offers, last, err := m.requestOffers(ctx)
+		if err == nil {
+			err = m.orderSnapshot(ctx, oldest(offers), last)
 		}
-		if active, err := m.isActiveMode(ctx, first, last); !active {
-			return err // a request would stop the replicas of primary mode
-		}
-		if err := m.log.append(ctx, 0, transferEvent(stepRequest, m.id, 0)); err != nil {
-			return err
-		}
-		donor, ok := m.oldestOffer(ctx, last+1)
-		if !ok {
-			return errNoOffer
-		}
-		if err := m.orderSnapshot(ctx, donor, last); err != errDonorLeft {
+		if err != errDonorLeft {
 			return err
 		}
 	}
+}
+
+// requestOffers returns the offers of the serving replicas, of which there is at least one, and the end of the log
+// before the request.
+func (m *member) requestOffers(ctx context.Context) (offers []offer, last uint64, err error) {
+	if _, last, err = m.log.bounds(ctx); err != nil {
+		return nil, 0, err
+	}
+	if err := m.log.append(ctx, 0, stepEvent(stepRequest, m.id)); err != nil {
+		return nil, 0, err
+	}
+	if offers = m.collectOffers(ctx, last+1); len(offers) == 0 {
+		return nil, 0, cmp.Or(context.Cause(ctx), errNoOffer)
+	}
+	return offers, last, nil
+}
+
+// oldest returns the offering replica that joined first.
+func oldest(offers []offer) memberID {
+	return slices.MinFunc(offers, func(a, b offer) int { return cmp.Compare(a.joined, b.joined) }).member
 }
 
 // orderSnapshot has a donor save its state, and waits for a snapshot that has the events through last.
@@ -115,7 +106,7 @@ func (m *member) orderSnapshot(ctx context.Context, donor memberID, last uint64)
 	if err != nil {
 		return err
 	}
-	if err := m.log.append(ctx, 0, transferEvent(stepOrder, donor, 0)); err != nil {
+	if err := m.log.append(ctx, 0, stepEvent(stepOrder, donor)); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -128,55 +119,80 @@ func (m *member) orderSnapshot(ctx context.Context, donor memberID, last uint64)
 			cancel(errDonorLeft)
 		}
 	})
-	err = scan(ctx, m.snapshots, saved+1, func(e event) bool {
-		p, err := readPart(e)
-		return err != nil || p.mark <= last || !p.isLast()
-	})
+	err = m.awaitSnapshot(ctx, saved+1, last+1)
 	if err != nil && context.Cause(ctx) == errDonorLeft {
 		return errDonorLeft
 	}
 	return err
 }
 
-// isActiveMode reports whether replicas in active mode have written the events from first to last.
-func (m *member) isActiveMode(ctx context.Context, first, last uint64) (active bool, err error) {
-	err = scan(ctx, m.log, first, func(e event) bool {
-		if len(e.data) == 0 {
-			return e.number < last
-		}
-		active = e.data[0] < kindClaim
-		return false
+// awaitSnapshot reads the snapshot topic, starting at from, until a snapshot covers an event of the log.
+func (m *member) awaitSnapshot(ctx context.Context, from, covered uint64) error {
+	return scan(ctx, m.snapshots, from, func(e event) bool {
+		p, err := readPart(e)
+		return err != nil || p.mark < covered || !p.isLast()
 	})
-	return active, err
 }
 
-// oldestOffer collects offers until a timeout, and returns the offering replica that joined first.
-func (m *member) oldestOffer(ctx context.Context, from uint64) (donor memberID, ok bool) {
+// mayHaveDonors reports whether replicas have served since the log was last purged.  It fails in primary mode, whose
+// replicas a request would stop.
+func (m *member) mayHaveDonors(ctx context.Context) (found bool, err error) {
+	first, last, err := m.log.bounds(ctx)
+	if err != nil || first > last {
+		return false, m.causeOf(ctx, err)
+	}
+	var foreign error
+	err = scan(ctx, m.log, first, func(e event) bool {
+		if len(e.data) > 0 {
+			foreign = checkKind(e.data[0])
+			found = e.data[0] != kindVote && e.data[0] != kindLeave
+		}
+		return !found && e.number < last
+	})
+	return found, cmp.Or(err, foreign)
+}
+
+// causeOf replaces the error that bounds has for callers by its cause, which a read reports.
+func (m *member) causeOf(ctx context.Context, err error) error {
+	if err == errStopping {
+		if _, cause := m.log.read(ctx, 1); cause != nil {
+			return cause
+		}
+	}
+	return err
+}
+
+// collectOffers returns the last offer of each replica that answers in time.
+func (m *member) collectOffers(ctx context.Context, from uint64) []offer {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	timeout := time.AfterFunc(firstOfferTimeout, cancel)
 	defer timeout.Stop()
-	var oldest uint64
+	offers := make(map[memberID]offer)
 	_ = scan(ctx, m.log, from, func(e event) bool { // ends with the timeout
-		step := readStep(e)
-		member, joined, isOffer := step.member, step.checksums.object, step.mark == stepOffer
-		if isOffer && !ok {
+		o, isOffer := readOffer(e)
+		if !isOffer {
+			return true
+		}
+		if len(offers) == 0 {
 			timeout.Reset(moreOffersTimeout)
 		}
-		if isOffer && (!ok || joined < oldest) {
-			donor, oldest, ok = member, joined, true
-		}
+		offers[o.member] = o
 		return true
 	})
-	return donor, ok
+	return slices.Collect(maps.Values(offers))
 }
 
 // offer answers the requests among events.  It runs ahead of the calls, which may be slow.
 func (m *member) offer(events []event) {
 	for _, e := range events {
-		if readStep(e).mark == stepRequest && m.canDonate() {
-			m.queue.post(transferEvent(stepOffer, m.id, m.joined.Load()))
+		if readStep(e).mark != stepRequest {
+			continue
 		}
+		if m.canDonate() {
+			m.queue.post(offer{m.id, m.joined.Load(), phase(m.phase.Load())}.event())
+		}
+		signal(m.requested)
 	}
 }
 
@@ -196,23 +212,32 @@ func (m *member) failedToSave(err error) {
 	m.noOffersUntil.Store(time.Now().Add(time.Minute).UnixNano())
 }
 
-// saveUnvoted saves the current state without a vote. number is the last event that it covers.
-func (m *member) saveUnvoted(number uint64) {
-	if _, all, err := m.state.snapshot(); err != nil {
+// unvotedSnapshot returns the current state, or nil if Snapshot fails.  number is the last event that it covers.
+func (m *member) unvotedSnapshot(number uint64) *snapshot {
+	_, all, err := m.state.snapshot()
+	if err != nil {
 		m.failedToSave(err)
-	} else {
-		m.save(snapshot{mark: number, state: all})
+		return nil
+	}
+	return &snapshot{mark: number, state: m.claim.Wrap(all)}
+}
+
+// saveUnvoted saves the current state without a vote.
+func (m *member) saveUnvoted(number uint64) {
+	if s := m.unvotedSnapshot(number); s != nil {
+		m.save(*s)
 	}
 }
 
-// skipBySnapshot returns when a snapshot has taken the replica past the next event, which calls a
-// method that it lacks.
-func (m *member) skipBySnapshot(ctx context.Context, method string) error {
+// awaitSnapshotPast returns when a snapshot covers the next event, which calls a method that the replica lacks.  That
+// happens only if replicas of one build have different methods, as with a constant [Options].Version.
+func (m *member) awaitSnapshotPast(ctx context.Context, method string) error {
 	m.lacksMethod.Store(true)
 	defer m.lacksMethod.Store(false)
 	m.logger.Error("the log has a call of a method that this version lacks or declares read-only: "+
 		"the replica does not serve until one that has the method is running, and has saved a snapshot",
 		slog.String("method", method), slog.Uint64("event", m.applied+1))
+	var saved snapshotReader
 	for pause := time.Second; ; pause = min(2*pause, 30*time.Second) {
 		if err := m.freshSnapshot(ctx); err == errNoOffer && m.joined.Load() != 0 {
 			// The others may be stuck at an earlier call, which this replica has run.
@@ -220,7 +245,7 @@ func (m *member) skipBySnapshot(ctx context.Context, method string) error {
 			m.saveUnvoted(m.applied)
 			m.object.Unlock()
 		}
-		if restored, err := m.restore(ctx); restored || err != nil {
+		if err := saved.update(ctx, m.snapshots); err != nil || saved.newest.mark > m.applied {
 			return err
 		}
 		if !deadline.Sleep(ctx, pause) {

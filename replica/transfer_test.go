@@ -12,6 +12,12 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
+func readSnapshot(ctx context.Context, log eventLog) (mark uint64, state []byte, err error) {
+	var r snapshotReader
+	err = r.update(ctx, log)
+	return r.newest.mark, r.newest.state, err
+}
+
 func without(method string) expose.Options {
 	return expose.Options{Names: map[string]string{method: "-"}}
 }
@@ -165,7 +171,7 @@ func TestInterceptorAtReplay(t *testing.T) {
 		w := newTestbed(t)
 		released := call{sequence: 1, method: "deposit", serializer: python.Msgpack{}.ID()}
 		released.args, _ = python.Msgpack{}.AppendValue(nil, []any{"joe", 100})
-		w.log.append(t.Context(), 0, released.append((&callsHead{batch: 1}).append(nil)))
+		w.log.append(t.Context(), 0, released.append((&callsHead{batch: 1}).append([]byte{kindCalls})))
 		s := w.serve(&bank{}, func(s *state) engine {
 			s.intercept = func(context.Context, string, func(context.Context) error) error { return python.PermissionError }
 			return newMember(s, w.config(w.log))

@@ -47,6 +47,12 @@ func (v *votes) begin(number, after uint64) bool {
 	return true
 }
 
+// dismiss ends the vote without a result, and forgets the members.
+func (v *votes) dismiss() {
+	clear(v.members)
+	v.cast, v.agreed = nil, nil
+}
+
 // count counts a vote, and reports whether it completes a majority.
 func (v *votes) count(c vote) (decided bool) {
 	if c.mark != v.mark {
