@@ -117,7 +117,7 @@ func (co completer) nodeNames(cmd *cobra.Command, _ []string) (ids []string) {
 
 // contextNames returns the names of the saved contexts.
 func (co completer) contextNames(*cobra.Command, []string) []string {
-	all, err := contextsOf(co.env).read()
+	all, err := readContexts(co.env)
 	if err != nil {
 		return nil
 	}

@@ -16,14 +16,18 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/escape"
+	"github.com/pyro-cluster/pyro-cluster/internal/client/settings"
 )
 
-// contexts is the content of the contexts file.  A context is a set of [env.ConnectionFlags].  It holds the
-// names of files with secrets, never the secrets.
-type contexts struct {
-	Version  uint64                       `yaml:"version,omitempty"`
-	Current  string                       `yaml:"current,omitempty"`
-	Contexts map[string]map[string]string `yaml:"contexts"`
+func contextsOf(e *env.Env) settings.Store { return settings.Store{Dir: e.Machine.ConfigDir} }
+
+func readContexts(e *env.Env) (*settings.Contexts, error) {
+	all, err := contextsOf(e).Read()
+	return all, env.SettingsError(err)
+}
+
+func updateContexts(e *env.Env, change func(*settings.Contexts) error) error {
+	return env.SettingsError(contextsOf(e).Update(change))
 }
 
 func newContext(e *env.Env) *cobra.Command {
@@ -61,7 +65,7 @@ func newContextAdd(e *env.Env) *cobra.Command {
 				return err
 			}
 			name := args[0]
-			err = contextsOf(e).update(func(all *contexts) error {
+			err = updateContexts(e, func(all *settings.Contexts) error {
 				if _, ok := all.Contexts[name]; ok && !force {
 					return env.Fail(env.ExitFailed, fmt.Errorf("there is a context %s already", name), "replace it with --force")
 				}
@@ -92,7 +96,7 @@ func typedConnection(flags *pflag.FlagSet) (map[string]string, error) {
 			continue
 		}
 		saved[name] = flagText(f)
-		if kind, _ := pflag.UnquoteUsage(f); kind == "file" && saved[name] != "" && saved[name] != env.SystemCA {
+		if kind, _ := pflag.UnquoteUsage(f); kind == "file" && saved[name] != "" && saved[name] != settings.SystemCA {
 			path, err := filepath.Abs(saved[name])
 			if err != nil {
 				return nil, err
@@ -128,7 +132,7 @@ func newContextList(e *env.Env) *cobra.Command {
 		Example: "  pyro-cluster context list",
 		Args:    env.Exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			all, err := contextsOf(e).read()
+			all, err := readContexts(e)
 			if err != nil {
 				return err
 			}
@@ -181,9 +185,9 @@ func newContextUse(e *env.Env) *cobra.Command {
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			name := strings.Join(args, "")
-			err := contextsOf(e).update(func(all *contexts) error {
-				if _, ok := all.Contexts[name]; !ok && !none {
-					return all.unknown(name)
+			err := updateContexts(e, func(all *settings.Contexts) error {
+				if _, err := all.Get(name); err != nil && !none {
+					return err
 				}
 				all.Current = name
 				return nil
@@ -210,7 +214,7 @@ func newContextShow(e *env.Env) *cobra.Command {
 			return env.Exactly("NAME")(cmd, args)
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			all, err := contextsOf(e).read()
+			all, err := readContexts(e)
 			if err != nil {
 				return err
 			}
@@ -218,9 +222,9 @@ func newContextShow(e *env.Env) *cobra.Command {
 			if name == "" {
 				return env.Fail(env.ExitNotFound, errors.New("there is no current context"), `see "pyro-cluster context list"`)
 			}
-			saved, ok := all.Contexts[name]
-			if !ok {
-				return all.unknown(name)
+			saved, err := all.Get(name)
+			if err != nil {
+				return env.SettingsError(err)
 			}
 			return e.Print(cmd.OutOrStdout(), saved, func(w io.Writer) {
 				for _, flag := range slices.Sorted(maps.Keys(saved)) {
@@ -239,9 +243,9 @@ func newContextRemove(e *env.Env) *cobra.Command {
 		Example: "  pyro-cluster context remove dev",
 		Args:    env.Exactly("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			err := contextsOf(e).update(func(all *contexts) error {
-				if _, ok := all.Contexts[args[0]]; !ok {
-					return all.unknown(args[0])
+			err := updateContexts(e, func(all *settings.Contexts) error {
+				if _, err := all.Get(args[0]); err != nil {
+					return err
 				}
 				delete(all.Contexts, args[0])
 				if all.Current == args[0] {
@@ -255,9 +259,4 @@ func newContextRemove(e *env.Env) *cobra.Command {
 			return printDone(e, cmd, "removed", args[0], false)
 		},
 	}
-}
-
-func (c *contexts) unknown(name string) error {
-	return env.Fail(env.ExitNotFound, fmt.Errorf("there is no context %s", name),
-		didYouMean(name, slices.Collect(maps.Keys(c.Contexts)), `see "pyro-cluster context list"`))
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/spelling"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/escape"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/introspect"
@@ -226,7 +227,7 @@ func (d *described) unknownMember(name string, attribute bool) string {
 	if len(known) == 0 {
 		return `see "pyro-cluster describe"`
 	}
-	known = nearest(name, known)
+	known = spelling.Nearest(name, known)
 	more := ""
 	if rest := len(known) - maxNamed; rest > 0 {
 		known, more = known[:maxNamed], fmt.Sprintf(" and %d more", rest)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/spelling"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 )
 
@@ -117,6 +118,6 @@ func isMeantFor(cmd *cobra.Command, flag, name string) bool {
 		return false
 	}
 	lacksSuffix := name+"_FILE" == withoutCommand
-	hasTypo := min(distance(name, env.Variable(cmd, flag)), distance(name, withoutCommand)) <= maxTypos
+	hasTypo := min(spelling.Distance(name, env.Variable(cmd, flag)), spelling.Distance(name, withoutCommand)) <= maxTypos
 	return lacksSuffix || hasTypo || strings.Contains(name, "_"+words)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
+	"github.com/pyro-cluster/pyro-cluster/internal/client/probes"
 	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/servant"
 	"github.com/pyro-cluster/pyro-cluster/loadtest"
 	"github.com/pyro-cluster/pyro-cluster/naming"
@@ -128,12 +129,12 @@ func (f *serveFlags) serve(cmd *cobra.Command, nodes []string) error {
 		if err != nil {
 			return env.BindError(err, "--http-port")
 		}
-		defer serveProbes(ln, func() error {
+		defer probes.Serve(ln, func() error {
 			if !joined.Load() || ctx.Err() != nil {
 				return errors.New("not in the group")
 			}
 			return nil
-		})()
+		}, nil)()
 	}
 	serve := servant.Serve
 	if f.mode != "" {

@@ -1,24 +1,22 @@
 package main
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"maps"
-	"net"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/serveenv"
-	"github.com/pyro-cluster/pyro-cluster/internal/base/text/textfile"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/spelling"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/yamlfile"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
+	"github.com/pyro-cluster/pyro-cluster/internal/client/settings"
 )
 
 // set assigns a value from a variable or a file, as if it had been typed.  An error begins with what,
@@ -83,16 +81,16 @@ func (st settingsLoader) load(cmd *cobra.Command) error {
 	if typedContext && flags.Changed("ns") {
 		return env.UsageError(errors.New("--context and --ns exclude each other"), "give one of them")
 	}
+	connects := env.Settable(cmd, "ns")
 	var err error
 	flags.VisitAll(func(f *pflag.Flag) {
 		name := env.Variable(cmd, f.Name)
 		if f.Name == "new-contract" && st.env.Machine.Variables[name] == "" {
 			name = env.NewContractVariable
 		}
-		value := strings.TrimRight(st.env.Machine.Variables[name], "\r\n") // the value may come from a file with CRLF
-		// An explicit --context defines the whole connection.  Variables that are meant for another
-		// cluster must not leak into it.
-		if err != nil || f.Changed || value == "" || !env.Settable(cmd, f.Name) || (typedContext && slices.Contains(env.ConnectionFlags, f.Name)) {
+		value := st.sources().Variable(name)
+		isOfConnection := (connects || typedContext) && slices.Contains(env.ConnectionFlags, f.Name)
+		if err != nil || f.Changed || value == "" || !env.Settable(cmd, f.Name) || isOfConnection {
 			return
 		}
 		err = set(flags, f.Name, value, name, name)
@@ -100,35 +98,26 @@ func (st settingsLoader) load(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	if err := st.loadPyroVariables(cmd); err != nil {
+	if err := st.loadPyroPort(cmd); err != nil {
 		return err
 	}
-	if err := st.loadFile(cmd); err != nil {
+	if err := st.loadFile(cmd); err != nil || !connects {
 		return err
 	}
-	return st.loadContext(cmd)
+	return st.loadConnection(cmd, typedContext)
 }
 
-// loadPyroVariables reads Pyro's own variables.  They give a client the name server's address, and a
-// node its port, as for pyro5-ns.
-func (st settingsLoader) loadPyroVariables(cmd *cobra.Command) error {
-	const hostVariable, portVariable = "PYRO_NS_HOST", "PYRO_NS_PORT"
-	host, port := textfile.Trim(st.env.Machine.Variables[hostVariable]), textfile.Trim(st.env.Machine.Variables[portVariable])
-	if n, err := strconv.Atoi(port); port != "" && (err != nil || n < 1 || n > 65535) {
-		return env.UsageError(fmt.Errorf("%s is %q", portVariable, port), "give a port from 1 to 65535, or unset it")
+func (st settingsLoader) sources() settings.Sources {
+	return settings.Sources{Variables: st.env.Machine.Variables, Contexts: contextsOf(st.env)}
+}
+
+// loadPyroPort gives a node the port in Pyro's own variable, as pyro5-ns takes it.
+func (st settingsLoader) loadPyroPort(cmd *cobra.Command) error {
+	port, err := st.sources().PyroPort()
+	if err != nil || port == "" || !env.IsServer(cmd) || cmd.Flags().Changed("port") {
+		return env.SettingsError(err)
 	}
-	flags := cmd.Flags()
-	switch {
-	case env.IsServer(cmd) && port != "" && !flags.Changed("port"):
-		return set(flags, "port", port, portVariable, portVariable)
-	case !env.Settable(cmd, "ns") || flags.Changed("ns") || flags.Changed("context"):
-		return nil
-	case host != "":
-		return set(flags, "ns", net.JoinHostPort(strings.Trim(host, "[]"), cmp.Or(port, "9090")), hostVariable, hostVariable)
-	case port != "":
-		return set(flags, "ns", net.JoinHostPort("localhost", port), portVariable, portVariable)
-	}
-	return nil
+	return set(cmd.Flags(), "port", port, settings.PyroPortVariable, settings.PyroPortVariable)
 }
 
 // loadFile reads the --config file of server.  Without --config and --data-dir it reads the file of
@@ -153,7 +142,7 @@ func (st settingsLoader) loadFile(cmd *cobra.Command) error {
 	}
 	entries, err := yamlfile.Settings(root)
 	if err != nil {
-		return env.UsageError(inFile(path, err), "correct it")
+		return env.UsageError(yamlfile.InFile(path, err), "correct it")
 	}
 	var keys []string
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
@@ -164,21 +153,13 @@ func (st settingsLoader) loadFile(cmd *cobra.Command) error {
 	for _, e := range entries {
 		place := fmt.Sprintf("%s:%d", path, e.Line)
 		if !slices.Contains(keys, e.Name()) {
-			return env.UsageError(fmt.Errorf("%s: unknown key %q", place, e.Key), didYouMean(e.Key, keys, env.SeeHelp(cmd)))
+			return env.UsageError(fmt.Errorf("%s: unknown key %q", place, e.Key), spelling.DidYouMean(e.Key, keys, env.SeeHelp(cmd)))
 		}
 		if err := setFromYAML(cmd.Flags(), e, place); err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-// inFile puts the file in front of an error, as FILE:LINE if the error has a line.
-func inFile(path string, err error) error {
-	if e, ok := errors.AsType[*yamlfile.Error](err); ok {
-		return fmt.Errorf("%s:%d: %s", path, e.Line, e.Text)
-	}
-	return fmt.Errorf("%s: %w", path, err)
 }
 
 // setFromYAML sets a flag, unless the command line or a variable has.  A list is like repeating the
@@ -202,37 +183,34 @@ func setFromYAML(flags *pflag.FlagSet, e yamlfile.Entry, place string) error {
 	return nil
 }
 
-// loadContext takes the connection flags from a context, unless the nodes were named otherwise.
-func (st settingsLoader) loadContext(cmd *cobra.Command) error {
+// loadConnection sets the connection flags that were not typed, as the Go and Python libraries would.
+func (st settingsLoader) loadConnection(cmd *cobra.Command, typedContext bool) error {
 	flags := cmd.Flags()
-	if !env.Settable(cmd, "ns") || flags.Changed("ns") {
-		return nil
-	}
-	all, err := contextsOf(st.env).read()
+	values, err := st.sources().Resolve(settings.Given{Nodes: flags.Changed("ns"), Context: st.env.ContextName, OnlyContext: typedContext})
 	if err != nil {
-		return err
+		return env.SettingsError(err)
 	}
-	name := cmp.Or(st.env.ContextName, all.Current)
-	if name == "" {
-		return nil
-	}
-	saved, ok := all.Contexts[name]
-	if !ok {
-		return all.unknown(name)
-	}
-	for _, flag := range slices.Sorted(maps.Keys(saved)) {
-		f := flags.Lookup(flag)
+	for _, flag := range slices.Sorted(maps.Keys(values.ByKey)) {
+		f, v := flags.Lookup(flag), values.ByKey[flag]
 		if f.Changed || !env.Settable(cmd, flag) {
+			continue
+		}
+		if v.Variable != "" {
+			if err := set(flags, flag, v.Text, v.Variable, v.Variable); err != nil {
+				return err
+			}
 			continue
 		}
 		// Value.Set does not mark the flag as changed, so other sources, such as a scenario file,
 		// still take precedence.
-		if err := f.Value.Set(saved[flag]); err != nil {
-			return env.UsageError(fmt.Errorf("context %s: %s is %q: %w", name, flag, saved[flag], err), "correct it in "+contextsOf(st.env).path())
+		if err := f.Value.Set(v.Text); err != nil {
+			return env.SettingsError(values.Invalid(flag, err))
 		}
-		env.SetOrigin(f, "context "+name)
+		env.SetOrigin(f, "context "+values.Context)
 	}
-	st.env.ContextNodes = st.env.Nodes
+	if values.Context != "" {
+		st.env.ContextNodes = st.env.Nodes
+	}
 	return nil
 }
 
@@ -294,7 +272,7 @@ func (st settingsLoader) unknownVariables(root *cobra.Command) []string {
 	var lines []string
 	for _, name := range slices.Sorted(maps.Keys(st.env.Machine.Variables)) {
 		if own, ok := strings.CutPrefix(name, env.VariablePrefix); ok && !slices.Contains(known, own) {
-			lines = append(lines, fmt.Sprintf("%s sets nothing: %s", name, didYouMean(own, known, "there is no such flag")))
+			lines = append(lines, fmt.Sprintf("%s sets nothing: %s", name, spelling.DidYouMean(own, known, "there is no such flag")))
 		}
 	}
 	return lines

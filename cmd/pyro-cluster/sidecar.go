@@ -17,6 +17,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/replicate"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/sidecar"
+	"github.com/pyro-cluster/pyro-cluster/internal/client/probes"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/conductor"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
@@ -132,7 +133,7 @@ func (f *sidecarFlags) run(cmd *cobra.Command, e *env.Env, c *naming.Client, nam
 		if err != nil {
 			return env.BindError(err, "--http-port")
 		}
-		defer serveProbes(ln, s.Ready)()
+		defer probes.Serve(ln, s.Ready, nil)()
 	}
 	return s.Run(cmd.Context())
 }

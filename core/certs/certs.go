@@ -3,6 +3,7 @@
 package certs
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
@@ -33,6 +34,9 @@ type Options struct {
 	// [SSL_REQUIRECLIENTCERT].  If it is empty, a client uses the system's CAs, and a server asks
 	// for no certificate.
 	CA string
+	// ClientAuth, if not zero, says what a server asks of its clients, whether or not there is a CA.  Without
+	// one, it verifies their certificates with the system's CAs.
+	ClientAuth tls.ClientAuthType
 	// CheckCert, if not nil, validates this side's certificate.  If it fails, the last good one
 	// stays in use.
 	CheckCert func(*x509.Certificate) error
@@ -190,6 +194,7 @@ func (f *Files) readLocked() error {
 		}
 		c.RootCAs, c.ClientCAs, c.ClientAuth = pool, pool, tls.RequireAndVerifyClientCert
 	}
+	c.ClientAuth = cmp.Or(f.opts.ClientAuth, c.ClientAuth)
 	f.current, f.caCerts = c, caCerts
 	return nil
 }

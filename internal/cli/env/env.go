@@ -16,6 +16,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/otlp"
+	"github.com/pyro-cluster/pyro-cluster/internal/client/settings"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -52,7 +53,7 @@ const (
 
 // AddFlags adds the global flags.
 func (e *Env) AddFlags(flags *pflag.FlagSet) {
-	flags.StringSliceVar(&e.Nodes, "ns", []string{"localhost:9090"}, "nodes to connect to, as `host:port,...`; any one is enough")
+	flags.StringSliceVar(&e.Nodes, "ns", []string{settings.DefaultNode}, "nodes to connect to, as `host:port,...`; any one is enough")
 	flags.DurationVar(&e.Timeout, "timeout", 10*time.Second, "timeout for the whole operation, retries included; in a load test, for each call")
 	e.Security.add(flags)
 	flags.StringVar(&e.ContextName, "context", "", "`name` of the context to take the connection settings from (default: the current context)")

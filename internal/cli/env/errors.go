@@ -21,6 +21,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/escape"
+	"github.com/pyro-cluster/pyro-cluster/internal/client/settings"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -51,6 +52,16 @@ func Fail(code int, err error, hint string) error { return &Failure{code, err, h
 
 // UsageError is [Fail] for a wrong command line.
 func UsageError(err error, hint string) error { return Fail(ExitUsage, err, hint) }
+
+// SettingsError gives an error of package settings its exit code.  It returns other errors as they are.
+func SettingsError(err error) error {
+	e, ok := errors.AsType[*settings.Error](err)
+	if !ok {
+		return err
+	}
+	codes := map[settings.Kind]int{settings.Invalid: ExitUsage, settings.Damaged: ExitDamaged, settings.NotFound: ExitNotFound}
+	return Fail(codes[e.Kind], e.Err, e.Hint)
+}
 
 // IsFailure reports whether err already has its exit code.
 func IsFailure(err error) bool {

@@ -6,11 +6,13 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/client/settings"
 )
 
 // VariablePrefix begins the name of each of our variables.  Stock Pyro5 refuses to start when it sees an
 // unknown PYRO_ variable.
-const VariablePrefix = "PCLUSTER_"
+const VariablePrefix = settings.Prefix
 
 // NewContractVariable sets --new-contract of every command that has it, as it does for pc.serve and
 // naming.Serve.  A command's own variable comes first.
@@ -37,7 +39,7 @@ const (
 )
 
 // ConnectionFlags say which cluster a command talks to, and how.  A context holds values for them.
-var ConnectionFlags = append([]string{"ns", "timeout"}, SecurityFlags...)
+var ConnectionFlags = settings.Keys
 
 // Unsettable flags are for the command line alone.
 var Unsettable = []string{"help", "version"}

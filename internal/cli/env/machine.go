@@ -2,10 +2,10 @@ package env
 
 import (
 	"os"
-	"path/filepath"
-	"strings"
 
 	"golang.org/x/term"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/client/settings"
 )
 
 // Machine is the program's view of its process and machine.  Tests pass their own.
@@ -21,16 +21,10 @@ const DefaultNodeFile = "/etc/pyro-cluster/config.yaml"
 
 // ThisMachine returns the view of the running process.
 func ThisMachine() Machine {
-	m := Machine{Variables: map[string]string{}, NodeFile: DefaultNodeFile}
-	for _, v := range os.Environ() {
-		name, value, _ := strings.Cut(v, "=")
-		m.Variables[name] = value
-	}
+	process := settings.OfProcess()
+	m := Machine{Variables: process.Variables, ConfigDir: process.Contexts.Dir, NodeFile: DefaultNodeFile}
 	if width, _, err := term.GetSize(int(os.Stdout.Fd())); err == nil {
 		m.TerminalColumns = width
-	}
-	if dir, err := os.UserConfigDir(); err == nil {
-		m.ConfigDir = filepath.Join(dir, "pyro-cluster")
 	}
 	return m
 }

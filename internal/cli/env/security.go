@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"log/slog"
 	"sync"
 
@@ -16,11 +15,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/textfile"
 	"github.com/pyro-cluster/pyro-cluster/internal/client/servertoken"
+	"github.com/pyro-cluster/pyro-cluster/internal/client/settings"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/authn"
 )
-
-// SystemCA is the --tls-ca that selects the operating system's CAs.
-const SystemCA = "system"
 
 // Security holds the flags for TLS and the shared secret.  It is safe for concurrent use once they
 // are set.
@@ -38,7 +35,7 @@ type Security struct {
 
 // SecurityFlags names the flags of [Security], so that commands which do not use them can reject
 // them.
-var SecurityFlags = []string{"tls-ca", "tls-cert", "tls-key", "tls-common-name", "secret-file"}
+var SecurityFlags = settings.CredentialKeys
 
 func (s *Security) add(flags *pflag.FlagSet) {
 	flags.StringVar(&s.CA, "tls-ca", "", "connect over TLS, and trust servers whose certificate is signed by a CA in this PEM `file` or directory; "+`"system"`+" means the operating system's CAs")
@@ -70,16 +67,15 @@ func (s *Security) OnlyTLS() *Security {
 	return &Security{Cert: s.Cert, Key: s.Key, CA: s.CA, CommonName: s.CommonName, Log: s.Log}
 }
 
-// Check refuses flags that do not fit together.
-func (s *Security) Check() error {
-	switch {
-	case (s.Cert == "") != (s.Key == ""):
-		return UsageError(errors.New("--tls-cert and --tls-key belong together"), "give both or none")
-	case s.CommonName && s.CA == "":
-		return UsageError(errors.New("--tls-common-name without --tls-ca"), "say with --tls-ca whom to trust")
+func (s *Security) credentials(log *slog.Logger) settings.Credentials {
+	return settings.Credentials{
+		Cert: s.Cert, Key: s.Key, CA: s.CA, CommonName: s.CommonName, SecretFile: s.SecretFile,
+		Spell: func(key string) string { return "--" + key }, Logger: log,
 	}
-	return nil
 }
+
+// Check refuses flags that do not fit together.
+func (s *Security) Check() error { return SettingsError(s.credentials(nil).Check()) }
 
 // ProxyOptions returns options for connections to nodes, which follow the files.  It opens those only
 // once, because later they may be half replaced, and a pipe would be empty.
@@ -99,24 +95,12 @@ func (s *Security) ProxyOptions() (core.ProxyOptions, error) {
 }
 
 func (s *Security) open() (core.ProxyOptions, error) {
-	opts := core.ProxyOptions{TLSCommonName: s.CommonName}
-	if err := s.Check(); err != nil {
-		return opts, err
+	opts, err := s.credentials(s.Log).ToNodes()
+	if err != nil || opts.Credentials == nil {
+		return opts, SettingsError(err)
 	}
-	if s.Cert != "" && s.CA == "" {
-		return opts, UsageError(errors.New("--tls-cert without --tls-ca"), "say with --tls-ca whom to trust")
-	}
-	files, err := s.ClientFiles(s.Log)
-	if err != nil {
-		return opts, err
-	}
-	opts.TLSSource = TLSSource(files)
-	secret, err := s.secret()
-	if secret != "" {
-		source := &secretSource{path: s.SecretFile, log: s.Log, last: secret}
-		opts.Credentials = source.credentials
-		opts.Handshake = secret // for commands that redact the secret, or hand it to a child process
-	}
+	// Some commands redact the secret, or hand it to a child process.
+	opts.Handshake, err = opts.Credentials(context.Background())
 	return opts, err
 }
 
@@ -129,14 +113,8 @@ func WithoutSecret(opts core.ProxyOptions) core.ProxyOptions {
 
 // ClientFiles reads the files for outgoing TLS connections.  It returns nil without --tls-ca.
 func (s *Security) ClientFiles(log *slog.Logger) (*certs.Files, error) {
-	if s.CA == "" {
-		return nil, nil
-	}
-	ca := s.CA
-	if ca == SystemCA {
-		ca = ""
-	}
-	return TLSFiles("--tls-ca, --tls-cert and --tls-key", certs.Options{Cert: s.Cert, Key: s.Key, CA: ca, Logger: log})
+	files, err := s.credentials(log).Files(tls.NoClientCert)
+	return files, SettingsError(err)
 }
 
 // TLSSource returns the source of TLS configurations for files, or nil if files is nil.
@@ -147,41 +125,10 @@ func TLSSource(files *certs.Files) func() *tls.Config {
 	return files.Config
 }
 
-// secret returns the first line of --secret-file; empty without the flag.
-func (s *Security) secret() (string, error) {
-	if s.SecretFile == "" {
-		return "", nil
-	}
-	return firstLine("--secret-file", s.SecretFile)
-}
-
-// firstLine returns the first line of a secret file, skipping blank lines and comments.  flag is
-// used in errors.
-func firstLine(flag, file string) (string, error) {
-	lines, err := SecretLines(flag, file)
-	if err != nil {
-		return "", err
-	}
-	return lines[0].Text, nil
-}
-
 // SecretLines returns the lines of a secret file.  It fails if there are none.
 func SecretLines(flag, file string) ([]textfile.Line, error) {
-	const hint = "name a file with the secret in its first line"
-	content, err := textfile.ReadCredentials(file)
-	if err != nil {
-		return nil, UsageError(fmt.Errorf("%s: %w", flag, err), hint)
-	}
-	lines, hasComments, err := textfile.Lines(content)
-	switch {
-	case err != nil:
-		return nil, UsageError(fmt.Errorf("%s %s: %w", flag, file, err), "")
-	case len(lines) == 0 && hasComments:
-		return nil, UsageError(fmt.Errorf("%s %s has no secret, only comments", flag, file), "write a secret that does not begin with #")
-	case len(lines) == 0:
-		return nil, UsageError(fmt.Errorf("%s %s has no secret", flag, file), "write it into the first line")
-	}
-	return lines, nil
+	lines, err := settings.SecretLines(flag, file)
+	return lines, SettingsError(err)
 }
 
 // ServerCredentials reads a server's TLS files and the secrets of its clients.  Each is nil if its
@@ -199,10 +146,10 @@ func (s *Security) ServerCredentials(clientCA string, log *slog.Logger) (files *
 			return nil, nil, err
 		}
 	}
-	if _, err := s.secret(); err != nil {
-		return nil, nil, err
-	}
 	if s.SecretFile != "" {
+		if _, err := SecretLines("--secret-file", s.SecretFile); err != nil {
+			return nil, nil, err
+		}
 		if secret, err = auth.SecretFileWithLogger(s.SecretFile, log); err != nil {
 			return nil, nil, UsageError(err, "")
 		}
@@ -227,9 +174,6 @@ func (s *Security) Protect(clientCA string, opts *core.DaemonOptions) error {
 
 // TLSFiles opens the TLS files in opts.  flags names their flags in errors.
 func TLSFiles(flags string, opts certs.Options) (*certs.Files, error) {
-	files, err := certs.Open(opts)
-	if err != nil {
-		return nil, UsageError(fmt.Errorf("%s: %w", flags, err), "give PEM files that belong together")
-	}
-	return files, nil
+	files, err := settings.OpenFiles(flags, opts)
+	return files, SettingsError(err)
 }

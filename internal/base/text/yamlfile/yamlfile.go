@@ -69,6 +69,14 @@ type Error struct {
 
 func (e *Error) Error() string { return fmt.Sprintf("line %d: %s", e.Line, e.Text) }
 
+// InFile puts the file in front of an error, as FILE:LINE if the error has a line.
+func InFile(path string, err error) error {
+	if e, ok := errors.AsType[*Error](err); ok {
+		return fmt.Errorf("%s:%d: %s", path, e.Line, e.Text)
+	}
+	return fmt.Errorf("%s: %w", path, err)
+}
+
 // Entries returns the entries of a mapping, merged ones (<<) included, in the order of their lines.
 // A null value has none.  The error is an [*Error].
 func Entries(n *yaml.Node) ([]Entry, error) {

@@ -1,9 +1,10 @@
-package main
+package settings
 
 import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -13,35 +14,61 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/versions"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/parse"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/spelling"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/yamlfile"
-	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 )
 
 // contextsVersion is the newest format of the file that this program reads.
 const contextsVersion = 1
 
-// contextStore keeps the contexts in a file.
-type contextStore struct {
-	dir string // the configuration directory; empty if there is none
+// Contexts is the content of the file of contexts.  A context has values for some of the [Keys].  It holds
+// the names of files with secrets, never the secrets.
+type Contexts struct {
+	Version  uint64                       `yaml:"version,omitempty"`
+	Current  string                       `yaml:"current,omitempty"`
+	Contexts map[string]map[string]string `yaml:"contexts"`
 }
 
-func contextsOf(e *env.Env) contextStore { return contextStore{e.Machine.ConfigDir} }
+// Get returns the values of a context.
+func (c *Contexts) Get(name string) (map[string]string, error) {
+	saved, ok := c.Contexts[name]
+	if !ok {
+		return nil, &Error{NotFound, fmt.Errorf("there is no context %s", name),
+			spelling.DidYouMean(name, slices.Collect(maps.Keys(c.Contexts)), `see "pyro-cluster context list"`)}
+	}
+	return saved, nil
+}
 
-func (s contextStore) path() string { return filepath.Join(s.dir, "contexts.yaml") }
+// Store keeps the contexts in a file.
+type Store struct {
+	Dir string // see [ConfigDir]
+}
 
-// read returns the contexts; without a file there are none.
-func (s contextStore) read() (*contexts, error) {
-	all := &contexts{Contexts: map[string]map[string]string{}}
-	if s.dir == "" {
+// ConfigDir returns the user's directory for pyro-cluster, or "" if there is none.
+func ConfigDir() string {
+	dir, err := os.UserConfigDir()
+	if err != nil {
+		return ""
+	}
+	return filepath.Join(dir, "pyro-cluster")
+}
+
+// Path returns the name of the file.
+func (s Store) Path() string { return filepath.Join(s.Dir, "contexts.yaml") }
+
+// Read returns the contexts; without a file there are none.
+func (s Store) Read() (*Contexts, error) {
+	all := &Contexts{Contexts: map[string]map[string]string{}}
+	if s.Dir == "" {
 		return all, nil
 	}
-	root, err := yamlfile.Read(s.path())
+	root, err := yamlfile.Read(s.Path())
 	if errors.Is(err, fs.ErrNotExist) {
 		return all, nil
 	} else if _, ok := errors.AsType[*fs.PathError](err); ok {
-		return nil, env.UsageError(err, "make it readable")
+		return nil, invalid(err, "make it readable")
 	} else if err != nil {
-		return nil, env.Fail(env.ExitDamaged, err, "correct or delete it")
+		return nil, &Error{Damaged, err, "correct or delete it"}
 	}
 	entries, err := yamlfile.Settings(root)
 	if err != nil {
@@ -54,7 +81,7 @@ func (s contextStore) read() (*contexts, error) {
 			return nil, s.damaged(&yamlfile.Error{Line: entries[i].Line, Text: "version: " + err.Error()}, "correct it")
 		}
 		if err := versions.Check(all.Version, contextsVersion); err != nil {
-			return nil, fmt.Errorf("%s: %w", s.path(), err)
+			return nil, fmt.Errorf("%s: %w", s.Path(), err)
 		}
 	}
 	for _, e := range entries {
@@ -65,7 +92,7 @@ func (s contextStore) read() (*contexts, error) {
 	return all, nil
 }
 
-func (s contextStore) readEntry(all *contexts, e yamlfile.Entry) error {
+func (s Store) readEntry(all *Contexts, e yamlfile.Entry) error {
 	switch e.Name() {
 	case "version":
 	case "current":
@@ -87,13 +114,13 @@ func (s contextStore) readEntry(all *contexts, e yamlfile.Entry) error {
 	default:
 		if e.Value.Anchor == "" { // a key with a YAML anchor holds settings that contexts share
 			return s.damaged(&yamlfile.Error{Line: e.Line, Text: fmt.Sprintf("unknown key %q", e.Key)},
-				didYouMean(e.Key, []string{"current", "contexts"}, "the keys are current and contexts"))
+				spelling.DidYouMean(e.Key, []string{"current", "contexts"}, "the keys are current and contexts"))
 		}
 	}
 	return nil
 }
 
-func (s contextStore) readContext(context yamlfile.Entry) (map[string]string, error) {
+func (s Store) readContext(context yamlfile.Entry) (map[string]string, error) {
 	entries, err := yamlfile.Settings(context.Value)
 	if err != nil {
 		return nil, s.damaged(err, "correct it")
@@ -102,9 +129,9 @@ func (s contextStore) readContext(context yamlfile.Entry) (map[string]string, er
 	for _, e := range entries {
 		values, ok := e.List()
 		switch {
-		case !slices.Contains(env.ConnectionFlags, e.Name()):
+		case !slices.Contains(Keys, e.Name()):
 			return nil, s.damaged(&yamlfile.Error{Line: e.Line, Text: fmt.Sprintf("context %s: unknown key %q", context.Key, e.Key)},
-				didYouMean(e.Key, env.ConnectionFlags, "a context holds "+strings.Join(env.ConnectionFlags, ", ")))
+				spelling.DidYouMean(e.Key, Keys, "a context holds "+strings.Join(Keys, ", ")))
 		case !ok && !yamlfile.IsNull(e.Value), len(values) > 1 && e.Name() != "ns":
 			return nil, s.damaged(&yamlfile.Error{Line: e.Line, Text: fmt.Sprintf("context %s: %s has no plain value", context.Key, e.Key)},
 				"write KEY: VALUE; only ns takes a list")
@@ -114,16 +141,16 @@ func (s contextStore) readContext(context yamlfile.Entry) (map[string]string, er
 	return saved, nil
 }
 
-func (s contextStore) damaged(err error, hint string) error {
-	return env.Fail(env.ExitDamaged, inFile(s.path(), err), hint)
+func (s Store) damaged(err error, hint string) error {
+	return &Error{Damaged, yamlfile.InFile(s.Path(), err), hint}
 }
 
-// update replaces the file atomically, readable only by its owner.
-func (s contextStore) update(change func(*contexts) error) error {
-	if s.dir == "" {
-		return env.UsageError(errors.New("there is no configuration directory"), "set HOME or XDG_CONFIG_HOME")
+// Update replaces the file atomically, readable only by its owner.
+func (s Store) Update(change func(*Contexts) error) error {
+	if s.Dir == "" {
+		return invalid(errors.New("there is no configuration directory"), "set HOME or XDG_CONFIG_HOME")
 	}
-	all, err := s.read()
+	all, err := s.Read()
 	if err != nil {
 		return err
 	}
@@ -134,10 +161,10 @@ func (s contextStore) update(change func(*contexts) error) error {
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(s.dir, 0o700); err != nil {
+	if err := os.MkdirAll(s.Dir, 0o700); err != nil {
 		return err
 	}
-	path := s.path()
+	path := s.Path()
 	if target, err := filepath.EvalSymlinks(path); err == nil { // keep a symlink, such as one into a dotfiles repository
 		path = target
 	}

@@ -1,4 +1,5 @@
-package main
+// Package probes serves the HTTP paths by which an orchestrator checks a program.
+package probes
 
 import (
 	"fmt"
@@ -7,10 +8,13 @@ import (
 	"time"
 )
 
-// serveProbes serves /livez and /readyz until stop is called.  ready returns why the program is not
-// ready, or nil.
-func serveProbes(ln net.Listener, ready func() error) (stop func()) {
+// Serve serves /livez, /readyz and /metrics until stop is called.  ready returns why the program is not
+// ready, or nil.  metrics may be nil.
+func Serve(ln net.Listener, ready func() error, metrics http.Handler) (stop func()) {
 	mux := http.NewServeMux()
+	if metrics != nil {
+		mux.Handle("GET /metrics", metrics)
+	}
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
 		if err := ready(); err != nil {

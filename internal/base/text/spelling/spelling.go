@@ -1,4 +1,5 @@
-package main
+// Package spelling finds the word that somebody has probably meant.
+package spelling
 
 import (
 	"cmp"
@@ -7,25 +8,25 @@ import (
 	"strings"
 )
 
-// didYouMean suggests the known word that is closest to word.  It returns other if none is close.
-func didYouMean(word string, known []string, other string) string {
-	near := nearest(word, known)
-	if len(near) == 0 || distance(word, near[0]) > max(1, (len(word)+1)/3) {
+// DidYouMean suggests the known word that is closest to word.  It returns other if none is close.
+func DidYouMean(word string, known []string, other string) string {
+	near := Nearest(word, known)
+	if len(near) == 0 || Distance(word, near[0]) > max(1, (len(word)+1)/3) {
 		return other
 	}
 	return fmt.Sprintf("did you mean %q?", near[0])
 }
 
-// nearest returns known, sorted by distance from word.
-func nearest(word string, known []string) []string {
+// Nearest returns known, sorted by distance from word.
+func Nearest(word string, known []string) []string {
 	return slices.SortedFunc(slices.Values(known), func(a, b string) int {
-		return cmp.Or(cmp.Compare(distance(word, a), distance(word, b)), cmp.Compare(len(a), len(b)), cmp.Compare(a, b))
+		return cmp.Or(cmp.Compare(Distance(word, a), Distance(word, b)), cmp.Compare(len(a), len(b)), cmp.Compare(a, b))
 	})
 }
 
-// distance returns the Levenshtein distance from a to b, ignoring case and treating "_" as "-".  If
+// Distance returns the Levenshtein distance from a to b, ignoring case and treating "_" as "-".  If
 // a is a prefix of b and has at least three letters, the distance is 1.
-func distance(a, b string) int {
+func Distance(a, b string) int {
 	normal := strings.NewReplacer("_", "-")
 	from, to := []rune(normal.Replace(strings.ToLower(a))), []rune(normal.Replace(strings.ToLower(b)))
 	if len(from) > 2 && strings.HasPrefix(string(to), string(from)) {
