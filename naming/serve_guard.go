@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
@@ -49,7 +50,8 @@ func newGuard(objects map[string]any, options map[string]expose.Options, opts *S
 	}
 	g := guard.New(guard.Options{
 		Members: members, TLS: opts.Daemon.TLS, AlwaysIdentify: value != "",
-		Validate: opts.Daemon.ValidateHandshake, Intercepts: opts.Object.Intercept != nil, Logger: opts.logger(),
+		RefusesStrangers: strings.EqualFold(textfile.Trim(os.Getenv(serveenv.ClientCert)), "optional"),
+		Validate:         opts.Daemon.ValidateHandshake, Intercepts: opts.Object.Intercept != nil, Logger: opts.logger(),
 	})
 	opts.Daemon.ValidateHandshake = g.ValidateHandshake
 	return g, nil

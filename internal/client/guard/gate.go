@@ -3,6 +3,7 @@ package guard
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -59,6 +60,9 @@ func (g *Guard) ValidateHandshake(ctx context.Context, hello any) (answer any, e
 		}
 		own.client = &c
 	}
+	if reason := own.client.Missing(now.required); reason != "" && g.isStranger(core.CallInfoFrom(ctx)) {
+		return nil, fmt.Errorf("%w: %s", &auth.Denied{Reason: reason}, reason)
+	}
 	servedcall.SetGate(ctx, g.newGate(ctx, *own.client))
 
 	_, isAsked := core.CallInfoFrom(ctx).Annotations[servertoken.GreetingRequest]
@@ -67,6 +71,11 @@ func (g *Guard) ValidateHandshake(ctx context.Context, hello any) (answer any, e
 		return servertoken.Greeting, nil
 	}
 	return answer, nil
+}
+
+// isStranger reports whether a client has passed TLS only because its certificate is optional.
+func (g *Guard) isStranger(info *core.CallInfo) bool {
+	return g.opts.RefusesStrangers && info.TLS != nil && info.PeerCertificate() == nil && g.asksForCertificate()
 }
 
 // newGate returns the gate for the client of the handshake of ctx, and sets that client's principal.

@@ -33,6 +33,9 @@ type Options struct {
 	TLS *tls.Config
 	// AlwaysIdentify verifies tokens even while everybody may call everything.
 	AlwaysIdentify bool
+	// RefusesStrangers is for a server that asks for a certificate, but does not require one.  A client without one
+	// must have what the nodes require at its handshake, or it could list the methods and hold connections.
+	RefusesStrangers bool
 	// Validate is the program's own validator of handshakes, or nil.
 	Validate Validator
 	// Intercepts says that the objects have an interceptor, which may be a guard of package acl.
