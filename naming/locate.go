@@ -27,7 +27,8 @@ const (
 // Locate finds a name server as Pyro5's locate_ns does (Pyro5 docs, "Name Server"), and returns a
 // client that has reached it.
 //
-// If nodes are given, only they are tried.  Otherwise Pyro5's environment variables decide.  Locate
+// If nodes are given, only they are tried, and otherwise only those of PCLUSTER_NS.  Locate reads no context and no
+// credentials: Connect in the root package does.  Without that variable, Pyro5's variables decide.  Locate
 // first tries PYRO_NS_HOST (localhost) at PYRO_NS_PORT (9090) if that is this machine.  Then it
 // broadcasts to PYRO_BROADCAST_ADDRS (<broadcast>,0.0.0.0) at PYRO_NS_BCPORT (9091), three times
 // with a timeout of 700 ms.  Last it tries PYRO_NS_HOST wherever that is.  It asks the node that it
@@ -37,6 +38,16 @@ const (
 // The error is [ErrNoNameServer], joined with the last node's error.
 func Locate(ctx context.Context, nodes []string, opts ClientOptions) (*Client, error) {
 	if len(nodes) > 0 {
+		return connect(ctx, nodes, opts)
+	}
+	if list := strings.TrimRight(os.Getenv(nodelist.Variable), "\r\n"); list != "" {
+		nodes, err := nodelist.Split(list)
+		if err == nil {
+			_, err = nodeURIs(nodes)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("naming: %s is %q: %w", nodelist.Variable, list, err)
+		}
 		return connect(ctx, nodes, opts)
 	}
 	env, err := readEnvironment(os.Getenv)

@@ -48,7 +48,7 @@ type ServeOptions struct {
 	// returns an error, panics or takes more than 5 s, the objects get no new calls, unless no member of
 	// their group is ready.  Changes are logged.
 	Health func(ctx context.Context) error
-	// Nodes are the addresses of the name server.  If empty, [Locate] finds it.
+	// Nodes are the addresses of the name server.  If empty, [Locate] finds it, as by PCLUSTER_NS.
 	Nodes []string
 	// Client configures the client of the name server.  If its Logger is nil, [slog.Default] gets the
 	// server's own events, such as that it has dropped out of its group and joined again.
