@@ -50,11 +50,11 @@ func (d *connector) connectTimeout(ctx context.Context) time.Duration {
 func (d *connector) connectInTime(ctx context.Context, uri python.URI) (*clientConn, error) {
 	timeout := d.connectTimeout(ctx)
 	if timeout <= 0 {
-		return d.connectVersion(ctx, uri)
+		return d.connectOrExplain(ctx, uri)
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, errConnectTimeout)
 	defer cancel()
-	c, err := d.connectVersion(ctx, uri)
+	c, err := d.connectOrExplain(ctx, uri)
 	if e, ok := errors.AsType[*TransportError](err); ok && e.Op == opHandshake && e.Err == context.DeadlineExceeded {
 		<-ctx.Done() // the socket's timer fired first, and only ctx knows the cause
 		e.Err = contextError(ctx)

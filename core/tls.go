@@ -2,6 +2,7 @@ package core
 
 import (
 	"context"
+	"crypto/tls"
 	"crypto/x509"
 	"net"
 
@@ -26,12 +27,17 @@ func (i *CallInfo) PeerCertificate() *x509.Certificate {
 	return i.TLS.PeerCertificates[0]
 }
 
+// tlsConfig returns the configuration for the next connection, or nil if that does not use TLS.
+func (o *ProxyOptions) tlsConfig() *tls.Config {
+	if o.TLSSource != nil {
+		return o.TLSSource()
+	}
+	return o.TLS
+}
+
 // clientTLS does the handshake of TLS as a client, if the options ask for TLS.
 func (o *ProxyOptions) clientTLS(ctx context.Context, nc net.Conn, address string) (net.Conn, error) {
-	config := o.TLS
-	if o.TLSSource != nil {
-		config = o.TLSSource()
-	}
+	config := o.tlsConfig()
 	if config == nil {
 		return nc, nil
 	}

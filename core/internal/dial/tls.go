@@ -73,6 +73,14 @@ func verifyName(leaf *x509.Certificate, host string) error {
 	return err
 }
 
+// SpeaksTLS reports whether the server on a new connection presents a certificate.  The client trusts no CA, so the
+// handshake ends there, and the connection is of no further use.
+func SpeaksTLS(ctx context.Context, nc net.Conn) bool {
+	config := &tls.Config{MinVersion: tls.VersionTLS12, ServerName: "localhost", RootCAs: x509.NewCertPool()}
+	_, hasCertificate := errors.AsType[*tls.CertificateVerificationError](tls.Client(nc, config).HandshakeContext(ctx))
+	return hasCertificate
+}
+
 // explainTLS adds advice to those errors of crypto/tls whose text does not say how to fix them.
 func explainTLS(err error, host string) error {
 	if e, ok := errors.AsType[x509.HostnameError](err); ok {
