@@ -14,8 +14,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// fleet is a testbed whose replicas in active mode have builds and a group.
-type fleet struct {
+// deployment is a testbed whose replicas in active mode have builds and a group.
+type deployment struct {
 	*testbed
 
 	mu      sync.Mutex // guards what follows, and the marks of the pods
@@ -23,20 +23,20 @@ type fleet struct {
 	started int
 }
 
-// pod is a replica of a fleet.
+// pod is a replica of a deployment.
 type pod struct {
 	*site
-	fleet  *fleet
-	member *member
-	power  *freezer
-	uri    string
-	mark   string // the reason with which the nodes list it, in place of its standing
+	deployment *deployment
+	member     *member
+	power      *freezer
+	uri        string
+	mark       string // the reason with which the nodes list it, in place of its standing
 }
 
-func newFleet(t *testing.T) *fleet { return &fleet{testbed: newTestbed(t)} }
+func newDeployment(t *testing.T) *deployment { return &deployment{testbed: newTestbed(t)} }
 
 // deploy starts a replica, whose deposits are larger by odd.  It returns when the replica has joined the group.
-func (f *fleet) deploy(build string, odd int, replayable ...uint64) *pod {
+func (f *deployment) deploy(build string, odd int, replayable ...uint64) *pod {
 	f.t.Helper()
 	p := f.launch(build, &bank{Odd: odd}, replayable...)
 	if err := p.enlist(); err != nil {
@@ -46,11 +46,11 @@ func (f *fleet) deploy(build string, odd int, replayable ...uint64) *pod {
 }
 
 // launch starts a replica, which is not yet in the group.
-func (f *fleet) launch(build string, b *bank, replayable ...uint64) *pod {
+func (f *deployment) launch(build string, b *bank, replayable ...uint64) *pod {
 	f.t.Helper()
 	f.mu.Lock()
 	f.started++
-	p := &pod{fleet: f, power: new(freezer), uri: fmt.Sprintf("PYRO:bank@%s:%d", build, f.started)}
+	p := &pod{deployment: f, power: new(freezer), uri: fmt.Sprintf("PYRO:bank@%s:%d", build, f.started)}
 	f.mu.Unlock()
 	servant, err := describe(b, nil, f.options)
 	if err != nil {
@@ -71,18 +71,18 @@ func (f *fleet) launch(build string, b *bank, replayable ...uint64) *pod {
 
 // enlist adds the replica to the group, once it serves or knows that it waits.
 func (p *pod) enlist() error {
-	if err := p.join(p.fleet.t.Context()); err != nil {
+	if err := p.join(p.deployment.t.Context()); err != nil {
 		return err
 	}
 	uri, _ := python.ParseURI(p.uri)
 	p.member.group.uri.Store(&uri)
-	p.fleet.mu.Lock()
-	defer p.fleet.mu.Unlock()
-	p.fleet.pods = append(p.fleet.pods, p)
+	p.deployment.mu.Lock()
+	defer p.deployment.mu.Unlock()
+	p.deployment.pods = append(p.deployment.pods, p)
 	return nil
 }
 
-func (f *fleet) members() (members []naming.MemberHealth) {
+func (f *deployment) members() (members []naming.MemberHealth) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, p := range f.pods {
@@ -96,27 +96,27 @@ func (f *fleet) members() (members []naming.MemberHealth) {
 	return members
 }
 
-func (f *fleet) listed() []*pod {
+func (f *deployment) listed() []*pod {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return slices.Clone(f.pods)
 }
 
 func (p *pod) setMark(reason string) {
-	p.fleet.mu.Lock()
-	defer p.fleet.mu.Unlock()
+	p.deployment.mu.Lock()
+	defer p.deployment.mu.Unlock()
 	p.mark = reason
 }
 
 func (p *pod) leaveGroup() {
-	p.fleet.mu.Lock()
-	defer p.fleet.mu.Unlock()
-	p.fleet.pods = slices.DeleteFunc(p.fleet.pods, func(other *pod) bool { return other == p })
+	p.deployment.mu.Lock()
+	defer p.deployment.mu.Unlock()
+	p.deployment.pods = slices.DeleteFunc(p.deployment.pods, func(other *pod) bool { return other == p })
 }
 
 // terminate stops the replica gracefully.
 func (p *pod) terminate() {
-	p.retire(p.fleet.t.Context(), p.leaveGroup)
+	p.retire(p.deployment.t.Context(), p.leaveGroup)
 	p.stop()
 }
 
@@ -128,7 +128,7 @@ func (p *pod) crash() {
 }
 
 // depositAnywhere retries a deposit at each member until one answers, as a group proxy does.
-func (f *fleet) depositAnywhere(ctx context.Context, n failover.Number, account string) (any, error) {
+func (f *deployment) depositAnywhere(ctx context.Context, n failover.Number, account string) (any, error) {
 	for ; ctx.Err() == nil; time.Sleep(50 * time.Millisecond) {
 		for _, p := range f.listed() {
 			attempt, cancel := context.WithTimeout(ctx, 300*time.Millisecond)

@@ -16,9 +16,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/servedcall"
 )
 
-func inFleet(t *testing.T, test func(t *testing.T, f *fleet)) {
+func inDeployment(t *testing.T, test func(t *testing.T, f *deployment)) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) { test(t, newFleet(t)) })
+	synctest.Test(t, func(t *testing.T) { test(t, newDeployment(t)) })
 }
 
 func (p *pod) wantDeposit(t *testing.T, balance int64) {
@@ -39,14 +39,14 @@ func (p *pod) wantRefusal(t *testing.T, text string) {
 }
 
 // logOldDeposit appends a call as a replica of 0.10 does.
-func (f *fleet) logOldDeposit(sequence uint64, method string) {
+func (f *deployment) logOldDeposit(sequence uint64, method string) {
 	c := call{sequence: sequence, method: method, serializer: python.Msgpack{}.ID()}
 	c.args, _ = python.Msgpack{}.AppendValue(nil, []any{"joe", 10})
 	f.log.append(f.t.Context(), 0, c.append((&callsHead{batch: firstBatch}).append([]byte{kindCalls})))
 }
 
 func TestRolloutAndRollback(t *testing.T) {
-	inFleet(t, func(t *testing.T, f *fleet) {
+	inDeployment(t, func(t *testing.T, f *deployment) {
 		a, b := f.deploy("v1", 0), f.deploy("v1", 0)
 		a.wantDeposit(t, 10)
 		c, d := f.deploy("v2", 1), f.deploy("v2", 1)
@@ -69,7 +69,7 @@ func TestRolloutAndRollback(t *testing.T) {
 }
 
 func TestRetryAcrossHandoverGetsFirstAnswer(t *testing.T) {
-	inFleet(t, func(t *testing.T, f *fleet) {
+	inDeployment(t, func(t *testing.T, f *deployment) {
 		old, next := f.deploy("v1", 0), f.deploy("v2", 1)
 		n, _ := new(failover.Numbers).Next()
 		old.numbered(t.Context(), n, "deposit", "joe", 10)
@@ -81,7 +81,7 @@ func TestRetryAcrossHandoverGetsFirstAnswer(t *testing.T) {
 }
 
 func TestStandbyHoldsCallsDuringTakeover(t *testing.T) {
-	inFleet(t, func(t *testing.T, f *fleet) {
+	inDeployment(t, func(t *testing.T, f *deployment) {
 		old, next := f.deploy("v1", 0), f.deploy("v2", 1)
 		old.wantDeposit(t, 10)
 		var calls sync.WaitGroup
@@ -103,7 +103,7 @@ func TestStandbyHoldsCallsDuringTakeover(t *testing.T) {
 func TestCallsOfCrashedBuildAreNotReplayed(t *testing.T) {
 	for _, remedy := range []string{"previous build", "variable"} {
 		t.Run(remedy, func(t *testing.T) {
-			inFleet(t, func(t *testing.T, f *fleet) {
+			inDeployment(t, func(t *testing.T, f *deployment) {
 				old, next := f.deploy("v1", 0), f.deploy("v2", 1)
 				old.wantDeposit(t, 10)
 				old.crash()
@@ -137,7 +137,7 @@ func TestCallsOfCrashedBuildAreNotReplayed(t *testing.T) {
 
 // Stored data: a tail of 0.10 or earlier needs no variable.
 func TestLogWithoutClaimsIsReplayed(t *testing.T) {
-	inFleet(t, func(t *testing.T, f *fleet) {
+	inDeployment(t, func(t *testing.T, f *deployment) {
 		f.logOldDeposit(1, "deposit")
 		next := f.deploy("v2", 0)
 		f.logOldDeposit(2, "deposit") // A straggler's call is void.
@@ -147,7 +147,7 @@ func TestLogWithoutClaimsIsReplayed(t *testing.T) {
 }
 
 func TestBuildThatCannotRunOldLogLeavesItUnclaimed(t *testing.T) {
-	inFleet(t, func(t *testing.T, f *fleet) {
+	inDeployment(t, func(t *testing.T, f *deployment) {
 		f.logOldDeposit(1, "withdraw")
 		f.deploy("v2", 0).wantRefusal(t, "withdraw")
 		f.wantOldFormats(t)
@@ -155,7 +155,7 @@ func TestBuildThatCannotRunOldLogLeavesItUnclaimed(t *testing.T) {
 }
 
 // wantOldFormats fails unless release 0.10 can read both topics.
-func (f *fleet) wantOldFormats(t *testing.T) {
+func (f *deployment) wantOldFormats(t *testing.T) {
 	t.Helper()
 	f.log.set(func(l *fakeLog) {
 		for _, e := range l.events {
@@ -172,7 +172,7 @@ func (f *fleet) wantOldFormats(t *testing.T) {
 func TestGracefulStopLeavesOldFormats(t *testing.T) {
 	for _, gap := range []time.Duration{0, time.Millisecond, 100 * time.Millisecond, 201 * time.Millisecond, time.Second} {
 		t.Run(gap.String(), func(t *testing.T) {
-			inFleet(t, func(t *testing.T, f *fleet) {
+			inDeployment(t, func(t *testing.T, f *deployment) {
 				var stops sync.WaitGroup
 				pods := []*pod{f.deploy("v1", 0), f.deploy("v1", 0), f.deploy("v1", 0)}
 				pods[0].wantDeposit(t, 10)
@@ -189,7 +189,7 @@ func TestGracefulStopLeavesOldFormats(t *testing.T) {
 }
 
 func TestFinalSaveLastsWhilePartsCommit(t *testing.T) {
-	inFleet(t, func(t *testing.T, f *fleet) {
+	inDeployment(t, func(t *testing.T, f *deployment) {
 		old := f.deploy("v1", 0)
 		for i := range 5 {
 			old.deposit(t, strings.Repeat(fmt.Sprint(i), maxEventBytes-2048), 1)
@@ -204,7 +204,7 @@ func TestFinalSaveLastsWhilePartsCommit(t *testing.T) {
 func TestLatestStandbyTakesOver(t *testing.T) {
 	for _, isFrozen := range []bool{false, true} {
 		t.Run(fmt.Sprint("frozen=", isFrozen), func(t *testing.T) {
-			inFleet(t, func(t *testing.T, f *fleet) {
+			inDeployment(t, func(t *testing.T, f *deployment) {
 				old, earlier, latest := f.deploy("v1", 0), f.deploy("v3", 3), f.deploy("v2", 2)
 				if isFrozen {
 					latest.power.freeze()
@@ -231,7 +231,7 @@ func TestSidelinedReplicasYield(t *testing.T) {
 			return false
 		}
 	}
-	inFleet(t, func(t *testing.T, f *fleet) {
+	inDeployment(t, func(t *testing.T, f *deployment) {
 		a, b, next := f.deploy("v1", 0), f.deploy("v1", 0), f.deploy("v2", 1)
 		a.setMark("unready: no database")
 		if hasYielded(a) {
@@ -255,7 +255,7 @@ func TestSidelinedReplicasYield(t *testing.T) {
 }
 
 func TestFrozenReplicaIsReplaced(t *testing.T) {
-	inFleet(t, func(t *testing.T, f *fleet) {
+	inDeployment(t, func(t *testing.T, f *deployment) {
 		old := f.deploy("v1", 0)
 		old.wantDeposit(t, 10)
 		next := f.deploy("v2", 1)
@@ -281,7 +281,7 @@ func TestFrozenReplicaIsReplaced(t *testing.T) {
 }
 
 func TestReplicaThatOutlivesReleaseServesAgain(t *testing.T) {
-	inFleet(t, func(t *testing.T, f *fleet) {
+	inDeployment(t, func(t *testing.T, f *deployment) {
 		a, b := f.deploy("v1", 0), f.deploy("v1", 0)
 		thaw := b.power.freeze()
 		b.setMark("no answer")
@@ -296,7 +296,7 @@ func TestReplicaThatOutlivesReleaseServesAgain(t *testing.T) {
 }
 
 func TestBuildThatCannotRestoreIsBlocked(t *testing.T) {
-	inFleet(t, func(t *testing.T, f *fleet) {
+	inDeployment(t, func(t *testing.T, f *deployment) {
 		old := f.deploy("v1", 0)
 		next := f.launch("v2", &bank{Calls: 1, refuses: "joe"})
 		if err := next.enlist(); err != nil || !next.standing().IsStandby() {
@@ -316,7 +316,7 @@ func TestFaultsDuringHandovers(t *testing.T) {
 	for seed := range uint64(40) {
 		synctest.Test(t, func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 0))
-			f := newFleet(t)
+			f := newDeployment(t)
 			f.marks.calls = 40
 			stopLoad := f.checkDeposits(seed)
 			var faults sync.WaitGroup
@@ -334,7 +334,7 @@ func TestFaultsDuringHandovers(t *testing.T) {
 }
 
 // disturb starts a replica, or stops, crashes or freezes one, perhaps in the middle of its graceful stop.
-func (f *fleet) disturb(random *rand.Rand, faults *sync.WaitGroup) {
+func (f *deployment) disturb(random *rand.Rand, faults *sync.WaitGroup) {
 	pods := f.listed()
 	if len(pods) == 0 || random.IntN(3) == 0 {
 		version := random.IntN(3)
@@ -366,7 +366,7 @@ func (f *fleet) disturb(random *rand.Rand, faults *sync.WaitGroup) {
 }
 
 // checkDeposits makes one deposit after the other until stop is called, and one more after that.
-func (f *fleet) checkDeposits(seed uint64) (stop func()) {
+func (f *deployment) checkDeposits(seed uint64) (stop func()) {
 	ctx, cancel := context.WithCancel(f.t.Context())
 	var load sync.WaitGroup
 	load.Go(func() {
@@ -394,7 +394,7 @@ func (f *fleet) checkDeposits(seed uint64) (stop func()) {
 func TestDigestsShowDisagreement(t *testing.T) {
 	for _, odd := range [][]int{{0, 0, 0}, {0, 1}, {1, 0, 0}, {0, 1, 2}} {
 		t.Run(fmt.Sprint(odd), func(t *testing.T) {
-			inFleet(t, func(t *testing.T, f *fleet) {
+			inDeployment(t, func(t *testing.T, f *deployment) {
 				var pods []*pod
 				for _, o := range odd {
 					pods = append(pods, f.deploy("v1", o))
