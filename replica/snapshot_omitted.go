@@ -14,7 +14,7 @@ func (s *state) checkOmittedFields() error {
 		return nil
 	}
 	omitted := jsonstate.OmittedFields(reflect.TypeOf(s.object))
-	if len(omitted) == 0 || !s.savesPlainJSON() {
+	if len(omitted) == 0 || !s.savesPlainJSON() || s.savesMoreOfSample() {
 		return nil
 	}
 	return jsonstate.OmissionError(omitted)
@@ -35,6 +35,18 @@ func (s *state) savesPlainJSON() bool {
 	// apart, because its map is nil and gives "null".
 	blank, ok := s.inBlank((*state).snapshotObject)
 	return ok && isSameJSON(blank, empty)
+}
+
+// savesMoreOfSample reports whether the snapshot differs from the plain JSON once the fields have values.  While they
+// are empty, a Snapshot that copies them into other types may look like the plain JSON.
+func (s *state) savesMoreOfSample() bool {
+	var plain []byte
+	snapshot, ok := s.inBlank(func(blank *state) ([]byte, error) {
+		jsonstate.FillSample(blank.object)
+		plain = plainJSON(blank.object)
+		return blank.snapshotObject()
+	})
+	return ok && !isSameJSON(snapshot, plain)
 }
 
 // plainJSON returns the JSON of an object, or nil if it has none.

@@ -31,6 +31,26 @@ type savesItsMap savesNothing
 
 func (s *savesItsMap) Snapshot() ([]byte, error) { return json.Marshal(s.orders) }
 
+type pricedItem struct{ price int }
+
+// copiesItems saves all its state, though its first snapshot is its plain JSON.
+type copiesItems struct {
+	unrestorable
+	Items map[string]*pricedItem
+}
+
+func (c *copiesItems) Snapshot() ([]byte, error) {
+	var saved struct{ Items []int }
+	for _, item := range c.Items {
+		saved.Items = append(saved.Items, item.price)
+	}
+	return json.Marshal(saved)
+}
+
+type dropsPrices copiesItems
+
+func (d *dropsPrices) Snapshot() ([]byte, error) { return json.Marshal(Object(d)) }
+
 type panicsAsJSON struct{}
 
 func (panicsAsJSON) MarshalJSON() ([]byte, error) { panic("not for JSON") }
@@ -47,6 +67,8 @@ func TestOmittedFieldsAreRefused(t *testing.T) {
 		"indented JSON":         {&orderBook{encode: indented}, "nextID"},
 		"no exported field":     {&savesNothing{orders: map[int]string{}}, "orders"},
 		"an empty map is saved": {&savesItsMap{orders: map[int]string{}}, ""},
+		"copies in other types": {&copiesItems{}, ""},
+		"inside a map":          {&dropsPrices{}, "Items[].price"},
 		"its own encoding":      {&orderBook{encode: own}, ""},
 		"json.Marshal fails":    {&orderBook{encode: own, Orders: make(chan int)}, ""},
 		"json.Marshal panics":   {&orderBook{encode: own, Orders: panicsAsJSON{}}, ""},

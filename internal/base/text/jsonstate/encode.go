@@ -3,6 +3,7 @@ package jsonstate
 import (
 	"bytes"
 	"cmp"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"reflect"
@@ -18,7 +19,7 @@ type encoder struct {
 	layouts *layouts
 	b       []byte
 	depth   int
-	sharing sharing
+	sharing *sharing
 }
 
 // valueError says which field has a value that cannot be saved.
@@ -139,9 +140,9 @@ func (e *encoder) writeList(l *layout, v reflect.Value) error {
 
 // entry is an entry of a map that is being written.
 type entry struct {
-	head  uint64 // the first bytes of the key, which decide most comparisons
-	key   []byte // as JSON
-	index int
+	head       uint64 // some bytes of the key, which decide most comparisons
+	start, end int    // where the JSON of the key is
+	index      int
 }
 
 // writeMap writes the entries in the order of their keys' JSON.
@@ -149,27 +150,22 @@ func (e *encoder) writeMap(l *layout, v reflect.Value) error {
 	entries := make([]entry, 0, v.Len())
 	values := reflect.MakeSlice(reflect.SliceOf(l.Elem()), v.Len(), v.Len())
 	key := reflect.New(l.Key()).Elem()
-	keys := encoder{layouts: e.layouts, b: make([]byte, 0, 16*v.Len())}
+	keys := encoder{layouts: e.layouts, sharing: e.sharing, b: make([]byte, 0, 16*v.Len())}
 	for iter := v.MapRange(); iter.Next(); {
 		key.SetIterKey(iter)
-		text, err := keys.writeKey(l.key, key)
-		if err != nil {
+		start := len(keys.b)
+		if err := keys.writeKey(l.key, key); err != nil {
 			return err
 		}
 		values.Index(len(entries)).SetIterValue(iter)
-		entries = append(entries, entry{headOf(text), text, len(entries)})
+		entries = append(entries, entry{start: start, end: len(keys.b), index: len(entries)})
 	}
-	slices.SortFunc(entries, func(a, b entry) int {
-		if a.head != b.head {
-			return cmp.Compare(a.head, b.head)
-		}
-		return bytes.Compare(a.key, b.key)
-	})
+	sortByKey(entries, keys.b)
 
 	e.b = append(e.b, '{')
 	separator := byte(' ')
 	for _, entry := range entries {
-		e.b = append(append(append(e.b, separator), entry.key...), ':')
+		e.b = append(append(append(e.b, separator), keys.b[entry.start:entry.end]...), ':')
 		if err := e.write(l.elem, values.Index(entry.index)); err != nil {
 			return err
 		}
@@ -179,30 +175,44 @@ func (e *encoder) writeMap(l *layout, v reflect.Value) error {
 	return nil
 }
 
-func headOf(key []byte) (head uint64) {
-	for i, c := range key[1:min(9, len(key))] {
-		head |= uint64(c) << (56 - 8*i)
+func sortByKey(entries []entry, keys []byte) {
+	shared := len(keys) // The keys often begin alike.
+	for _, e := range entries {
+		n := 0
+		for n < min(shared, e.end-e.start) && keys[e.start+n] == keys[n] {
+			n++
+		}
+		shared = n
 	}
-	return head
+	for i, e := range entries {
+		var head [8]byte
+		copy(head[:], keys[e.start+shared:e.end])
+		entries[i].head = binary.BigEndian.Uint64(head[:])
+	}
+	slices.SortFunc(entries, func(a, b entry) int {
+		if a.head != b.head {
+			return cmp.Compare(a.head, b.head)
+		}
+		return bytes.Compare(keys[a.start:a.end], keys[b.start:b.end])
+	})
 }
 
-// writeKey writes a key of a map, and returns its JSON.  It fails if the restored map would not have that key.
-func (e *encoder) writeKey(l *layout, key reflect.Value) ([]byte, error) {
+// writeKey writes a key of a map.  It fails if the restored map would not have that key.
+func (e *encoder) writeKey(l *layout, key reflect.Value) error {
 	start := len(e.b)
 	if err := e.write(l, key); err != nil {
-		return nil, err
+		return err
 	}
-	text := e.b[start:]
 	if l.form == formScalar || l.form == formQuoted && (key.CanInt() || key.CanUint()) {
-		return text, nil
+		return nil
 	}
 	restored := reflect.New(l.Type).Elem()
-	err := (&decoder{layouts: e.layouts}).parse(l, text, restored)
+	err := (&decoder{layouts: e.layouts}).parse(l, e.b[start:], restored)
 	if err == nil && !restored.Equal(key) {
 		err = errors.New("it would be another key, as happens to NaN, to a pointer, and to a time that is not in UTC")
 	}
 	if err != nil {
-		return nil, fmt.Errorf("a key of type %s cannot be restored: %w", l.Type, err)
+		return fmt.Errorf("a key of type %s cannot be restored: %w", l.Type, err)
 	}
-	return text, nil
+	return nil
 }

@@ -49,13 +49,14 @@ type member struct {
 // layouts has the layouts of the types in one object, and what is wrong with them.
 type layouts struct {
 	known    map[reflect.Type]*layout
-	dynamic  map[string]*layout // the types that were met in an any, by name
+	dynamic  map[string]*layout    // the types that were met in an any, by name
+	inline   map[reflect.Type]bool // the types of fields, and of the elements of slices and arrays
 	omitted  []string
 	problems []error
 }
 
 func newLayouts() *layouts {
-	return &layouts{known: map[reflect.Type]*layout{}, dynamic: map[string]*layout{}}
+	return &layouts{known: map[reflect.Type]*layout{}, dynamic: map[string]*layout{}, inline: map[reflect.Type]bool{}}
 }
 
 func (ls *layouts) err() error {
@@ -81,6 +82,7 @@ func (ls *layouts) of(t reflect.Type, path string) *layout {
 		l.form = formBytes
 	case kind == reflect.Slice, kind == reflect.Array:
 		l.form, l.elem = formList, ls.of(t.Elem(), path+"[]")
+		ls.inline[t.Elem()] = true
 	case kind == reflect.Map:
 		l.form, l.key, l.elem = formMap, ls.ofKey(t.Key(), path), ls.of(t.Elem(), path+"[]")
 	case kind == reflect.Pointer:
@@ -117,6 +119,7 @@ func (ls *layouts) addMembers(l *layout, path string) {
 			m.layout = m.layout.stringified()
 		}
 		l.members = append(l.members, m)
+		ls.inline[f.value.Type] = true
 	}
 	for i, m := range l.members {
 		l.named[m.key] = &l.members[i]

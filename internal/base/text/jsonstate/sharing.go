@@ -26,7 +26,6 @@ type sharing struct {
 	visits  []visit
 	repeats []int  // pairs of offsets: that of a repetition, and that of the first occurrence
 	spans   []span // of all slices and targets
-	targets int    // the number of pointers among them
 }
 
 // visit is the first occurrence of a map or pointer.
@@ -39,6 +38,11 @@ type visit struct {
 type span struct {
 	start, end uintptr
 	pointer    reflect.Type // nil for a slice
+}
+
+func (s *sharing) reset() {
+	clear(s.places)
+	s.visits, s.repeats, s.spans = s.visits[:0], s.repeats[:0], s.spans[:0]
 }
 
 // enter notes that a map or pointer is written at an offset.  It returns the argument for leave.
@@ -59,7 +63,6 @@ func (s *sharing) enter(v reflect.Value, offset int) (place int, err error) {
 		return place, nil
 	case isPointer:
 		s.spans = append(s.spans, span{address, address + v.Type().Elem().Size(), v.Type()})
-		s.targets++
 	}
 	if s.places == nil {
 		s.places = map[uintptr]int{}
@@ -82,9 +85,10 @@ func (s *sharing) addSlice(v reflect.Value) {
 }
 
 // checkOverlaps fails if a pointer points to a field or an element that is saved too.  They would be restored as two
-// values.
-func (s *sharing) checkOverlaps() error {
-	if s.targets <= 1 { // The first is the object itself.
+// values.  inline has the types of all fields and elements.
+func (s *sharing) checkOverlaps(inline map[reflect.Type]bool) error {
+	mayOverlap := func(s span) bool { return s.pointer != nil && inline[s.pointer.Elem()] }
+	if !slices.ContainsFunc(s.spans, mayOverlap) {
 		return nil
 	}
 	slices.SortFunc(s.spans, func(a, b span) int { return cmp.Compare(a.start, b.start) })

@@ -33,7 +33,8 @@ type State struct {
 	layouts *layouts
 	root    *layout // that of pointer
 	initial []byte
-	size    int // of the last snapshot
+	size    int     // of the last snapshot
+	sharing sharing // kept for its memory
 }
 
 // New returns the state of the value that object points to.  It fails if a field could not be saved.
@@ -57,10 +58,11 @@ func New(object any) (*State, error) {
 
 // Snapshot returns the object's JSON in a new slice.  It fails for a value that would not be restored as it is.
 func (s *State) Snapshot() ([]byte, error) {
-	e := encoder{layouts: s.layouts, b: append(make([]byte, 0, s.size+s.size/16+64), marker...)}
+	s.sharing.reset()
+	e := encoder{layouts: s.layouts, sharing: &s.sharing, b: append(make([]byte, 0, s.size+s.size/16+64), marker...)}
 	err := e.write(s.root, s.pointer)
 	if err == nil {
-		err = e.sharing.checkOverlaps()
+		err = e.sharing.checkOverlaps(s.layouts.inline)
 	}
 	if err != nil {
 		return nil, err
