@@ -29,7 +29,7 @@ func (s *notedShelf) SetLimit(limit int) (before int, err error) {
 	return before, err
 }
 
-func (f *fleet) wantBlocked(s *site) {
+func (f *primaries) wantBlocked(s *site) {
 	f.t.Helper()
 	events := f.log.count(nil)
 	if _, err := s.call(f.t.Context(), "list"); !errors.Is(err, python.ConnectionClosedError) {
@@ -46,7 +46,7 @@ func (f *fleet) wantBlocked(s *site) {
 func TestNewFieldKeepsItsInitialValue(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		f := newFleet(t)
+		f := newPrimaries(t)
 		old, b, c := f.start(newShelf()), f.start(newNotedShelf(100)), f.start(newNotedShelf(100))
 		f.mustCall(old, "add", "tea")
 		f.choose(b)
@@ -66,7 +66,7 @@ func TestNewFieldKeepsItsInitialValue(t *testing.T) {
 func TestLossBlocksUntilItIsAccepted(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		f := newFleet(t)
+		f := newPrimaries(t)
 		newer := f.start(newNotedShelf(0))
 		f.mustCall(newer, "add", "tea")
 		f.mustCall(newer, "set_note", "fragile")
@@ -93,7 +93,7 @@ func TestLossAppearsAtTakeoverAndEnds(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				f := newFleet(t)
+				f := newPrimaries(t)
 				newer, older, fit := f.start(newNotedShelf(0)), f.start(object), f.start(newNotedShelf(0))
 				f.mustCall(newer, "set_note", "fragile")
 				f.choose(older)

@@ -21,8 +21,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testlog"
 )
 
-// fleet has atomic replicas in primary mode, of any types.
-type fleet struct {
+// primaries has atomic replicas in primary mode, of any types.
+type primaries struct {
 	t              *testing.T
 	log, snapshots *fakeLog
 	saveEvery      time.Duration
@@ -31,12 +31,12 @@ type fleet struct {
 	logged         testlog.Log
 }
 
-func newFleet(t *testing.T) *fleet {
-	return &fleet{t: t, log: newFakeLog(), snapshots: newFakeLog()}
+func newPrimaries(t *testing.T) *primaries {
+	return &primaries{t: t, log: newFakeLog(), snapshots: newFakeLog()}
 }
 
 // start starts a replica.  The first one is chosen.
-func (f *fleet) start(value any) *site {
+func (f *primaries) start(value any) *site {
 	f.t.Helper()
 	object, err := asObject(value)
 	if err != nil {
@@ -62,10 +62,10 @@ func (f *fleet) start(value any) *site {
 	return &site{engine: p, front: front(servant, p), stop: stop}
 }
 
-func (f *fleet) choose(s *site) { f.chosen.Store(s.engine.(*primary)) }
+func (f *primaries) choose(s *site) { f.chosen.Store(s.engine.(*primary)) }
 
 // mustCall returns the result of a call that has to succeed.
-func (f *fleet) mustCall(s *site, method string, args ...any) any {
+func (f *primaries) mustCall(s *site, method string, args ...any) any {
 	f.t.Helper()
 	result, err := s.call(f.t.Context(), method, args...)
 	if err != nil {
@@ -120,7 +120,7 @@ func (s *ownShelf) Restore(state []byte) error {
 }
 
 // addTogether queues calls as one batch, and returns their errors.
-func (f *fleet) addTogether(s *site, numbers []failover.Number, items []string) []error {
+func (f *primaries) addTogether(s *site, numbers []failover.Number, items []string) []error {
 	p, errs := s.engine.(*primary), make([]error, len(items))
 	p.enter(f.t.Context())
 	var calls sync.WaitGroup
@@ -152,7 +152,7 @@ func TestAtomicBatch(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				f, first, second := newFleet(t), newShelf(), newShelf()
+				f, first, second := newPrimaries(t), newShelf(), newShelf()
 				a, b := f.start(wrap(first)), f.start(wrap(second))
 				for range 100 { // The gate then admits many calls at once.
 					a.call(t.Context(), "add", "error")
@@ -189,7 +189,7 @@ func TestAtomicBatch(t *testing.T) {
 func TestAtomicWithSaveEvery(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		f, object := newFleet(t), newShelf()
+		f, object := newPrimaries(t), newShelf()
 		f.saveEvery = time.Second
 		a, b := f.start(object), f.start(newShelf())
 		for _, item := range []string{"tea", "error", "unsavable", "coffee"} {
@@ -207,7 +207,7 @@ func TestAtomicWithSaveEvery(t *testing.T) {
 func TestAtomicWriteTakesOneSnapshot(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		f, object := newFleet(t), &ownShelf{shelf: newShelf()}
+		f, object := newPrimaries(t), &ownShelf{shelf: newShelf()}
 		a := f.start(object)
 		f.mustCall(a, "add", "tea")
 		before := object.snapshots
@@ -221,7 +221,7 @@ func TestAtomicWriteTakesOneSnapshot(t *testing.T) {
 func TestReplicaThatCannotUndoStops(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		f, merging := newFleet(t), &mergingShelf{*newShelf()}
+		f, merging := newPrimaries(t), &mergingShelf{*newShelf()}
 		a, b := f.start(merging), f.start(newShelf())
 		f.mustCall(a, "add", "tea")
 		number := nextNumbers(1)[0]

@@ -145,8 +145,8 @@ func TestDamagedSnapshotsDoNotPanic(t *testing.T) {
 		Keys map[point]*int
 	}
 	shared := new(1)
-	saved := object{Any: []any{1, map[string]any{"a": 1.5}}, Keys: map[point]*int{{1, 2}: shared, {}: shared}}
-	saved.Quoted = new("a\n")
+	saved := object{Any: []any{1, map[string]any{"a": 1.5}}, Keys: map[point]*int{{1, 2}: shared, {}: shared},
+		Quoted: new("a\n")}
 	snapshot, s := snapshotOf(t, &saved), mustNew(t, new(object))
 	random, refused := rand.New(rand.NewPCG(1, 2)), 0
 	for range 5000 {
@@ -260,7 +260,7 @@ func TestRestoreLeavesUnsavedFieldsAlone(t *testing.T) {
 	global := &part{1, "pointer"}
 	live := object{OnChange: func() {}, part: part{1, "root"}, Inline: [1]part{{1, "inline"}}, Pointer: global, Entries: map[string]part{"a": {1, "entry"}}}
 	live.Lock()
-	copyOf(t, &object{part: part{N: 2}, Pointer: &part{N: 3}, Entries: map[string]part{"a": {N: 4}}}, &live)
+	copyOf(t, &object{N: 2, Pointer: &part{N: 3}, Entries: map[string]part{"a": {N: 4}}}, &live)
 	got := fmt.Sprint(live.part, live.Inline, *live.Pointer, live.Entries, *global, live.TryLock(), live.OnChange != nil)
 	if want := "{2 root} [{0 inline}] {3 pointer} map[a:{4 entry}] {1 pointer} false true"; got != want {
 		t.Errorf("got %s, want %s", got, want)
