@@ -19,20 +19,40 @@ import (
 )
 
 // slowShared is an object of which some calls take long.
-type slowShared struct{ *workload.Shared }
+type slowShared struct {
+	*workload.Shared
+	build string          `json:"-"`
+	runs  func(id string) `json:"-"` // is told of each call that changes the object
+}
 
 func (s slowShared) Add(id string, n int) int {
+	s.runs(id)
 	time.Sleep(serviceTime(id, 8))
 	return s.Shared.Add(id, n)
+}
+
+func (s slowShared) Swap(id, value string) string {
+	s.runs(id)
+	return s.Shared.Swap(id, value)
+}
+
+// Move has another answer in each build, so replicas of two builds would disagree.
+func (s slowShared) Move(id string, from, to, amount int) error {
+	s.runs(id)
+	if err := s.Shared.Move(id, from, to, amount); err != nil {
+		return python.ValueError.New("build %s: %v", s.build, err)
+	}
+	return nil
 }
 
 // goReplica is a program with replica.Serve.
 type goReplica struct {
 	w        *testbed
 	name, ip string
-	opts     replica.Options
+	object   *goObject
 
-	mu    chanlock.Mutex        // guards what follows
+	mu    chanlock.Mutex // guards what follows
+	opts  replica.Options
 	end   func(gracefully bool) // nil while it is down
 	holds int                   // faults that keep it down
 }
@@ -45,8 +65,10 @@ func (w *testbed) startGoReplicas(name string, opts replica.Options) {
 
 // serveGoReplicas starts the replicas alone.
 func (w *testbed) serveGoReplicas(name string, opts replica.Options) {
+	opts.Version = buildNames[0]
+	object := new(goObject)
 	for range 3 {
-		r := &goReplica{w: w, name: name, ip: fmt.Sprint("127.0.4.", len(w.replicas)+1), opts: opts}
+		r := &goReplica{w: w, name: name, ip: fmt.Sprint("127.0.4.", len(w.replicas)+1), object: object, opts: opts}
 		w.replicas = append(w.replicas, r)
 		r.stop(false)()
 	}
@@ -77,9 +99,11 @@ func (r *goReplica) startLocked() {
 		for again := true; again; again = deadline.Sleep(ctx, time.Second) { // it cannot start while the nodes are down
 			var served atomic.Bool
 			opts.Ready = func(map[string]python.URI) { served.Store(true) }
-			err := replica.Serve(ctx, r.name, slowShared{workload.NewShared()}, opts)
+			runs := func(id string) { r.checkRun(id, opts) }
+			err := replica.Serve(ctx, r.name, slowShared{workload.NewShared(), opts.Version, runs}, opts)
 			opts.Logger.Info("replica ended", "err", err)
-			if served.Load() && ctx.Err() == nil || errors.Is(err, replica.ErrDisagrees) {
+			isReplaced := errors.Is(err, replica.ErrReplaced) && r.object.isDeployed.Load()
+			if served.Load() && ctx.Err() == nil && !isReplaced || errors.Is(err, replica.ErrDisagrees) {
 				r.w.t.Errorf("replica %s has stopped: %v", r.ip, err)
 			}
 		}
@@ -115,4 +139,5 @@ var replicaFaults = []fault{
 		return each(some(t.dice, 1, 3, t.replicas), func(r *goReplica) func() { return r.stop(false) })
 	}},
 	{"a replica stops gracefully", false, func(t target) func() { return pick(t.dice, t.replicas...).stop(true) }},
+	{"another build is deployed", false, deployBuild},
 }
