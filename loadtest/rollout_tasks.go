@@ -106,7 +106,7 @@ func (r *run) warnOfIdleCanaries(ctx context.Context, rep *report.Report) {
 			continue
 		}
 		service, err := r.testbed.service(ctx, p.name)
-		if err == nil && service.hasPrimary {
+		if err == nil && (service.hasPrimary || service.hasStandby) {
 			rep.Warnings = append(rep.Warnings, fmt.Sprintf("the next version of %s may have run no call, since a replaced copy comes back "+
 				"as a standby: replace all copies with --fault rollout:%[1]s@TIME", p.name))
 		}

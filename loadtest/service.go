@@ -11,6 +11,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/builds"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/conductor"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
@@ -19,6 +20,7 @@ import (
 type service struct {
 	members    []failover.Member // a replica counts as alive if it is in sync
 	hasPrimary bool              // one member at a time runs the calls
+	hasStandby bool              // a replica waits for the end of another build, and counts as alive
 }
 
 // findService returns the servers behind a name that has resolved to the given members.  It never returns a
@@ -44,13 +46,33 @@ func findService(ctx context.Context, names *naming.Client, proxy core.ProxyOpti
 		status, err := callReplicator(ctx, names.Addresses(), proxy, "status", members[i].URI.Object)
 		if err == nil {
 			replicas, err := membersOf(status)
-			return service{replicas, status.Mode == conductor.ModePrimary}, err
+			return service{members: replicas, hasPrimary: status.Mode == conductor.ModePrimary}, err
 		}
 		if !errors.Is(err, python.NamingError) {
 			return service{}, fmt.Errorf("get the replicas of %s: %w", name, err)
 		}
 	}
-	return service{slices.DeleteFunc(slices.Clone(members), isNode), groups[name].Primary}, nil
+	s := service{members: slices.DeleteFunc(slices.Clone(members), isNode), hasPrimary: groups[name].Primary}
+	if _, isGroup := groups[name]; isGroup && countAlive(s.members) < len(s.members) {
+		err = s.countStandbys(ctx, names, name)
+	}
+	return s, err
+}
+
+// countStandbys marks the replicas as alive that wait for the end of another build.  Clients see them as unready.
+func (s *service) countStandbys(ctx context.Context, names *naming.Client, name string) error {
+	listed, err := names.Members(ctx, name)
+	if errors.Is(err, python.NamingError) { // The last member has just left.
+		return nil
+	}
+	for i := range s.members {
+		m := &s.members[i]
+		isWaiting := func(h naming.MemberHealth) bool { return h.ID == m.ID && builds.ParseStanding(h.Reason).IsStandby() }
+		if slices.ContainsFunc(listed, isWaiting) {
+			m.Alive, m.Standby, s.hasStandby = true, true, true
+		}
+	}
+	return err
 }
 
 // servers returns the servers of an external target.
