@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -18,13 +19,15 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e/releases"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
+	"github.com/pyro-cluster/pyro-cluster/naming"
 	"github.com/pyro-cluster/pyro-cluster/server/servertest"
 )
 
 const shopPackage = "internal/e2e/chaos/testdata/shop"
 
 // TestUpgradeGoReplicas takes the replicas of an object from the last release to today's code and back,
-// one at a time and on the same ports.  After each step every earlier call is retried.
+// one at a time and on the same ports.  After each step every earlier call is retried.  In active mode the way
+// back needs a graceful stop of all replicas.
 func TestUpgradeGoReplicas(t *testing.T) {
 	present := e2e.Build(t, shopPackage)
 	old := buildShopAt(t, releases.Last().Commit)
@@ -44,10 +47,19 @@ func upgradeAndRollBackShop(t *testing.T, mode, old, present string) {
 	// The old primary stays to the end of the upgrade, and the new one to the end of the
 	// rollback.  Each then crashes, so that the other version has only its log.
 	s.replace(1, syscall.SIGTERM, present)
+	s.wantAlive(1)
 	s.replace(0, syscall.SIGKILL, present)
 	s.awaitSmallWrites()
-	s.replace(0, syscall.SIGTERM, old)
-	s.replace(1, syscall.SIGKILL, old)
+	if mode == "primary" {
+		s.replace(0, syscall.SIGTERM, old)
+		s.replace(1, syscall.SIGKILL, old)
+	} else {
+		s.stop(0, syscall.SIGTERM)
+		s.replace(1, syscall.SIGTERM, old)
+		s.fenceOffStraggler(1, present)
+		s.replace(0, syscall.SIGTERM, old)
+		s.replace(1, syscall.SIGTERM, old)
+	}
 
 	// All replicas stop gracefully before the rollback.
 	s.replace(1, syscall.SIGTERM, present)
@@ -137,6 +149,32 @@ func (s *shop) replace(i int, signal syscall.Signal, program string) {
 	s.sell(3)
 }
 
+// wantAlive is the readiness probe that the manual of 0.10 describes.
+func (s *shop) wantAlive(i int) {
+	s.t.Helper()
+	members, err := s.cluster.Client().Members(s.t.Context(), "shop")
+	isReady := func(m naming.MemberHealth) bool { return m.Alive && strings.HasSuffix(m.URI, s.replicas[i].address) }
+	if err != nil || !slices.ContainsFunc(members, isReady) {
+		s.t.Fatalf("replica %d is not alive among %+v, %v", i, members, err)
+	}
+}
+
+// fenceOffStraggler has today's code take over from the only replica while that is frozen.  The old replica must exit
+// when it wakes up.
+func (s *shop) fenceOffStraggler(i int, present string) {
+	s.t.Helper()
+	straggler := s.replicas[i].cmd
+	straggler.Process.Signal(syscall.SIGSTOP)
+	s.start(1-i, present)
+	s.sell(3)
+	straggler.Process.Signal(syscall.SIGCONT)
+	if err := straggler.Wait(); err == nil {
+		s.t.Fatal("the straggler has ended without an error")
+	}
+	s.replicas[i].cmd = nil
+	s.retryAll()
+}
+
 // sell has that many clients make one call each.
 func (s *shop) sell(clients int) {
 	s.t.Helper()
@@ -200,10 +238,16 @@ func (s *shop) awaitTrimming() {
 		s.t.Fatal(err)
 	}
 	defer topics.Close()
-	isTrimmed := func(topic string) bool {
+	firstOf := func(topic string) uint64 {
 		status, err := topics.TopicStatus(s.t.Context(), topic)
-		return err == nil && status.First > 1
+		if err != nil {
+			s.t.Fatal(err)
+		}
+		return status.First
 	}
+	// The last replica of today's code has purged the log too.
+	before := map[string]uint64{"replica.shop": firstOf("replica.shop"), "replica.shop.snapshots": 1}
+	isTrimmed := func(topic string) bool { return firstOf(topic) > before[topic] }
 	// Replicas take a snapshot after each 64 MiB, and purge the log up to the one before.
 	for i := range 400 {
 		if isTrimmed("replica.shop") && (s.mode == "primary" || isTrimmed("replica.shop.snapshots")) {
