@@ -13,11 +13,12 @@ import (
 	"os/signal"
 	"strings"
 
+	pc "github.com/pyro-cluster/pyro-cluster"
 	"github.com/pyro-cluster/pyro-cluster/events"
 )
 
 var (
-	nodes   = flag.String("ns", "localhost:9090,localhost:9190,localhost:9290", "nodes of the cluster")
+	nodes   = flag.String("ns", "", "a node of the cluster, in place of those of the environment")
 	channel = flag.String("channel", "lobby", "channel to join")
 	nick    = flag.String("nick", "gopher", "name to be known by")
 )
@@ -29,16 +30,16 @@ func main() {
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
-	client, err := events.NewClient(strings.Split(*nodes, ","), events.ClientOptions{})
+	cluster, err := pc.Connect(ctx, pc.ConnectOptions{Nodes: strings.Fields(*nodes)})
 	check(err)
-	defer client.Close()
-	heard, err := client.Subscribe(ctx, events.SubscribeOptions{Topics: []string{"chat." + *channel}})
+	defer cluster.Close()
+	heard, err := cluster.Events.Subscribe(ctx, events.SubscribeOptions{Topics: []string{"chat." + *channel}})
 	check(err)
 	fmt.Printf("*** %s is in %s\n", *nick, *channel)
 	go func() {
 		defer stop() // the end of the input, Ctrl-D, ends the chat as Ctrl-C does
 		for in := bufio.NewScanner(os.Stdin); in.Scan(); {
-			if err := client.Publish(ctx, "chat."+*channel, line{*nick, in.Text()}); err != nil {
+			if err := cluster.Events.Publish(ctx, "chat."+*channel, line{*nick, in.Text()}); err != nil {
 				fmt.Println("*** not sent, as far as is known:", err)
 			}
 		}

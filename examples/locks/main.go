@@ -12,6 +12,7 @@ import (
 	"os"
 	"strconv"
 
+	pc "github.com/pyro-cluster/pyro-cluster"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -22,12 +23,13 @@ func main() {
 		log.Fatal(err)
 	}
 	ctx := context.Background()
-	ns, err := naming.Locate(ctx, nil, naming.ClientOptions{})
+	cluster, err := pc.Connect(ctx, pc.ConnectOptions{})
 	if err != nil {
 		log.Fatal(err)
 	}
+	defer cluster.Close()
 	for range times {
-		if err := addLocked(ctx, ns, file); err != nil {
+		if err := addLocked(ctx, cluster.Names, file); err != nil {
 			log.Fatal(err)
 		}
 	}

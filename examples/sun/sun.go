@@ -7,8 +7,8 @@ import (
 	"errors"
 	"time"
 
+	pc "github.com/pyro-cluster/pyro-cluster"
 	"github.com/pyro-cluster/pyro-cluster/events"
-	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
 // The topics. Event n of Images is made from event n of Raw.
@@ -33,22 +33,16 @@ type Image struct {
 	PNG   []byte
 }
 
-// Connect returns a client for the event servers, at which it creates the topics. It finds the
-// nodes as Pyro does: by PYRO_NS_HOST and PYRO_BROADCAST_ADDRS.
-func Connect(ctx context.Context) (*events.Client, error) {
-	names, err := naming.Locate(ctx, nil, naming.ClientOptions{})
-	if err != nil {
-		return nil, err
-	}
-	defer names.Close()
-	client, err := events.NewClient(names.Addresses(), events.ClientOptions{})
+// Connect connects to the cluster, and creates the topics.
+func Connect(ctx context.Context) (*pc.Cluster, error) {
+	cluster, err := pc.Connect(ctx, pc.ConnectOptions{})
 	if err != nil {
 		return nil, err
 	}
 	for _, topic := range []string{Raw, Images} {
-		if err := client.CreateTopic(ctx, topic, events.TopicOptions{Keep: keep}); err != nil {
-			return nil, errors.Join(err, client.Close())
+		if err := cluster.Events.CreateTopic(ctx, topic, events.TopicOptions{Keep: keep}); err != nil {
+			return nil, errors.Join(err, cluster.Close())
 		}
 	}
-	return client, nil
+	return cluster, nil
 }

@@ -21,7 +21,7 @@ type layerRule struct {
 
 const (
 	// libraries are the packages that run in users' programs.
-	libraries = "acl/... agents/... core/... events/... failover/... gateway/... metrics/... naming/... replica/... tracing/..."
+	libraries = ". acl/... agents/... core/... events/... failover/... gateway/... metrics/... naming/... replica/... tracing/..."
 	// product is all that the program and the libraries are made of.
 	product = libraries + " cluster/... cmd/... fsm/... loadtest/... server/... " +
 		"internal/base/... internal/cli/... internal/client/... internal/loadtest/... internal/node/..."
@@ -34,7 +34,7 @@ var layerRules = []layerRule{
 	{"consensus knows neither Pyro's protocol nor the services", "cluster/...", "...", "cluster/... fsm internal/base/..."},
 	{"the name server sees its store through an interface", "naming/...", "...", "naming/... core/... failover fsm internal/base/... internal/client/... internal/testutil/..."},
 	{"events need no name server, and see their store through an interface", "events/...", "...", "events/... core/... failover fsm internal/base/... internal/client/... internal/testutil/..."},
-	{"a client does not compile its server", "acl/... agents/... events gateway/... metrics/... naming replica/... tracing/...", "events/broker naming/nameserver", ""},
+	{"a client does not compile its server", ". acl/... agents/... events gateway/... metrics/... naming replica/... tracing/...", "events/broker naming/nameserver", ""},
 	{"what is built on the clients knows no consensus", libraries + " loadtest/... internal/loadtest/...", "cluster/...", ""},
 	{"only the command line, tests and examples assemble a node", libraries + " loadtest/... internal/loadtest/... internal/node/...", "server/...", ""},
 	{"the guest library is compiled into every agent", "agents/agent", "...", ""},
@@ -70,6 +70,7 @@ func matches(patterns, pkg string) bool {
 
 // foreign lists packages of others that must stay out, whoever pulls them in.
 var foreign = map[string][]string{
+	".":        {"github.com/hashicorp/", "github.com/spf13/", "go.etcd.io/", "google.golang.org/grpc", "go.opentelemetry.io/"},
 	"core":     {"github.com/hashicorp/", "github.com/prometheus/", "go.etcd.io/", "google.golang.org/grpc", "go.opentelemetry.io/"},
 	"failover": {"github.com/hashicorp/", "github.com/prometheus/", "go.etcd.io/", "google.golang.org/grpc", "go.opentelemetry.io/"},
 	"naming":   {"github.com/hashicorp/", "github.com/prometheus/", "go.etcd.io/", "google.golang.org/grpc", "go.opentelemetry.io/"},
@@ -118,12 +119,21 @@ func lines(t *testing.T, work string, args ...string) []string {
 	return strings.Split(strings.TrimSpace(string(out)), "\n")
 }
 
+// within returns the path of a package within the module, which is "." for the root package.
+func within(importPath string) (path string, ours bool) {
+	if importPath+"/" == module {
+		return ".", true
+	}
+	return strings.CutPrefix(importPath, module)
+}
+
 func TestLayers(t *testing.T) {
 	t.Parallel()
 	for _, line := range list(t, "-f", `{{.ImportPath}} {{join .Deps " "}}`, "./...") {
-		name, imports, _ := strings.Cut(strings.TrimPrefix(line, module), " ")
+		name, imports, _ := strings.Cut(line, " ")
+		name, _ = within(name)
 		for imported := range strings.FieldsSeq(imports) {
-			imported, ours := strings.CutPrefix(imported, module)
+			imported, ours := within(imported)
 			for _, rule := range layerRules {
 				if ours && rule.forbids(name, imported) {
 					t.Errorf("%s depends on %s, but %s", name, imported, rule.why)

@@ -12,9 +12,9 @@ import (
 	"syscall"
 	"time"
 
+	pc "github.com/pyro-cluster/pyro-cluster"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
-	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
 func main() {
@@ -26,12 +26,13 @@ func main() {
 }
 
 func run(ctx context.Context) error {
-	ns, err := naming.Locate(ctx, nil, naming.ClientOptions{})
+	cluster, err := pc.Connect(ctx, pc.ConnectOptions{})
 	if err != nil {
 		return err
 	}
-	defer ns.Close()
-	bank := failover.New("bank", ns, failover.Options{CallTimeout: time.Minute}) // for how long a call waits for a server
+	defer cluster.Close()
+	// A call waits for a server for up to a minute.
+	bank := failover.New("bank", cluster.Names, failover.Options{Proxy: cluster.ProxyOptions(), CallTimeout: time.Minute})
 	defer bank.Close()
 	calls := context.WithoutCancel(ctx) // the last one ends in order
 

@@ -4,20 +4,17 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"log"
 	"maps"
-	"os/signal"
 	"slices"
-	"syscall"
 
-	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	pc "github.com/pyro-cluster/pyro-cluster"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/replica"
 )
 
-// Bank is an ordinary Go type without locks: its calls run one after the other.
+// Bank is an ordinary Go type without locks: its calls run one after the other.  The cluster stores its fields.
 type Bank struct {
 	Accounts map[string]int
 }
@@ -49,21 +46,13 @@ func (b *Bank) Total() (sum int) {
 // Names returns those of the accounts.
 func (b *Bank) Names() []string { return slices.Sorted(maps.Keys(b.Accounts)) }
 
-// Snapshot returns all accounts.
-func (b *Bank) Snapshot() ([]byte, error) { return json.Marshal(b.Accounts) }
-
-// Restore replaces them.
-func (b *Bank) Restore(state []byte) error {
-	clear(b.Accounts)
-	return json.Unmarshal(state, &b.Accounts)
-}
-
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
-	defer stop()
-	err := replica.Serve(ctx, "bank", &Bank{Accounts: map[string]int{}}, replica.Options{
-		Object: expose.Options{Contracts: map[string]expose.Contract{"total": expose.ReadOnly, "names": expose.ReadOnly}},
-		Ready:  func(uris map[string]python.URI) { fmt.Println("serving", uris["bank"]) },
+	err := pc.Serve(context.Background(), "bank", &Bank{Accounts: map[string]int{}}, pc.Options{
+		Replicated: true,
+		ReadOnly:   []string{"total", "names"},
+		Adjust: func(o *replica.Options) {
+			o.Ready = func(uris map[string]python.URI) { fmt.Println("serving", uris["bank"]) }
+		},
 	})
 	if err != nil {
 		log.Fatal(err)

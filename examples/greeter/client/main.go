@@ -6,17 +6,17 @@ import (
 	"fmt"
 	"log"
 
-	"github.com/pyro-cluster/pyro-cluster/failover"
-	"github.com/pyro-cluster/pyro-cluster/naming"
+	pc "github.com/pyro-cluster/pyro-cluster"
 )
 
 func main() {
 	ctx := context.Background()
-	ns, err := naming.Locate(ctx, nil, naming.ClientOptions{}) // nil: this machine's, or one that answers a broadcast
+	cluster, err := pc.Connect(ctx, pc.ConnectOptions{})
 	if err != nil {
 		log.Fatal(err)
 	}
-	greeter := failover.New("greeter", ns, failover.Options{})
+	defer cluster.Close()
+	greeter := cluster.Proxy("greeter")
 	var hello string
 	if err := greeter.Call(ctx, "say_hello", &hello, "Irmen"); err != nil {
 		log.Fatal(err) // says whether the method ran, as far as that is known

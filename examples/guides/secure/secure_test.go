@@ -2,15 +2,14 @@ package secure_test
 
 import (
 	"bufio"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/pyro-cluster/pyro-cluster/core/certs"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testcert"
-	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/tier"
 	"github.com/pyro-cluster/pyro-cluster/server"
 	"github.com/pyro-cluster/pyro-cluster/server/servertest"
@@ -32,15 +31,24 @@ func TestGuide(t *testing.T) {
 		t.Fatalf("go build: %v\n%s", err, out)
 	}
 	pki := issue(t, "n1", "bank", "ann", "joe")
-	flags := []string{"-pki", pki, "-nodes", startNode(t, pki)}
-	startServer(t, filepath.Join(bin, "server"), flags)
+	node := startNode(t, pki)
+	commandOf := func(user, program string) *exec.Cmd {
+		cmd := exec.CommandContext(t.Context(), filepath.Join(bin, program))
+		cmd.Env = []string{
+			"PCLUSTER_NS=" + node,
+			"PCLUSTER_TLS_CA=" + filepath.Join(pki, "ca.pem"),
+			"PCLUSTER_TLS_CERT=" + filepath.Join(pki, user+".pem"),
+			"PCLUSTER_TLS_KEY=" + filepath.Join(pki, user+".key"),
+		}
+		return cmd
+	}
+	startServer(t, commandOf("bank", "server"))
 
 	for user, want := range map[string]string{
 		"joe": "joe has deposited 10\ndenied: PermissionError: joe may not call:bank.freeze (no rule allows it)\n",
 		"ann": "ann has deposited 10\nann has frozen the account of guido\n",
 	} {
-		client := exec.CommandContext(t.Context(), filepath.Join(bin, "client"), append(flags, "-user", user)...)
-		out, err := client.CombinedOutput()
+		out, err := commandOf(user, "client").CombinedOutput()
 		if err != nil || string(out) != want {
 			t.Errorf("the client of %s printed %q (%v), want %q", user, out, err, want)
 		}
@@ -87,12 +95,9 @@ func startNode(t *testing.T, pki string) string {
 }
 
 // startServer returns once the program serves.  The end of the test kills it.
-func startServer(t *testing.T, program string, flags []string) {
+func startServer(t *testing.T, cmd *exec.Cmd) {
 	t.Helper()
-	address := fmt.Sprintf("127.0.0.1:%d", testport.Reserve(t))
-	cmd := exec.CommandContext(t.Context(), program, append(flags, "-address", address)...)
-	cmd.Stderr = os.Stderr
-	stdout, err := cmd.StdoutPipe()
+	stderr, err := cmd.StderrPipe()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -100,8 +105,8 @@ func startServer(t *testing.T, program string, flags []string) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = cmd.Wait() }) // its error only says that it was killed
-	line, err := bufio.NewReader(stdout).ReadString('\n')
-	if want := "serving PYRO:bank@" + address + "\n"; line != want {
+	line, err := bufio.NewReader(stderr).ReadString('\n')
+	if want := "INFO serving object=bank uri=PYRO:bank@127.0.0.1:"; !strings.Contains(line, want) {
 		t.Fatalf("the server printed %q (%v), want %q", line, err, want)
 	}
 }

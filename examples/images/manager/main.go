@@ -7,35 +7,33 @@ import (
 	"errors"
 	"fmt"
 	"log"
-	"os/signal"
 	"regexp"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
+	pc "github.com/pyro-cluster/pyro-cluster"
 	"github.com/pyro-cluster/pyro-cluster/core"
-	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/examples/images"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/naming"
+	"github.com/pyro-cluster/pyro-cluster/replica"
 )
 
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
-	defer stop()
-	names, err := naming.Locate(ctx, nil, naming.ClientOptions{})
+	ctx := context.Background()
+	cluster, err := pc.Connect(ctx, pc.ConnectOptions{})
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer names.Close()
-	err = naming.Serve(ctx, map[string]any{"images": &Manager{names}}, naming.ServeOptions{
-		Group: &naming.JoinOptions{}, // beside the other managers
-		// An order may be sent again, to any manager: that is all it takes to survive the death of
-		// one.
-		Object: expose.Options{Contracts: map[string]expose.Contract{"order": expose.Idempotent}},
-		Ready:  func(map[string]python.URI) { fmt.Println("serving") },
+	defer cluster.Close()
+	err = pc.Serve(ctx, "images", &Manager{cluster.Names}, pc.Options{
+		// An order may be sent again, to any manager: that is all it takes to survive the death of one.
+		Idempotent: []string{"order"},
+		Adjust: func(o *replica.Options) {
+			o.Ready = func(uris map[string]python.URI) { fmt.Println("serving", uris["images"]) }
+		},
 	})
 	if err != nil {
 		log.Fatal(err)

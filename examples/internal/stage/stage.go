@@ -23,7 +23,7 @@
 //		return nil
 //	}
 //
-// All programs find the nodes by the variables that stock Pyro5 programs read, such as
+// All programs find the nodes by PCLUSTER_NS, or by the variables of stock Pyro5, such as
 // PYRO_NS_HOST. The programs themselves know nothing of the stage:
 //
 //   - A server prints a line that begins with "serving" when it can be called.
@@ -225,7 +225,7 @@ func (p *Program) launch() (*spawn.Process, error) {
 		args[0] = filepath.Join(p.stage.bin, args[0])
 	}
 	cmd := exec.Command(args[0], args[1:]...)
-	cmd.Env = append(os.Environ(), "PYTHONUNBUFFERED=1")
+	cmd.Env = append(os.Environ(), "PYTHONUNBUFFERED=1", "PCLUSTER_NS="+strings.Join(p.stage.Nodes.Addresses(), ","))
 	cmd.Env = append(cmd.Env, p.stage.Nodes.PyroEnv()...)
 	return spawn.Start(p.Name, cmd)
 }

@@ -12,14 +12,12 @@ import (
 	"log"
 	"maps"
 	"os"
-	"os/signal"
 	"slices"
-	"syscall"
 
-	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	pc "github.com/pyro-cluster/pyro-cluster"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events"
-	"github.com/pyro-cluster/pyro-cluster/naming"
+	"github.com/pyro-cluster/pyro-cluster/replica"
 )
 
 // topic keeps every change of every record, on the disks of most nodes.
@@ -29,35 +27,29 @@ func main() {
 	if len(os.Args) != 2 {
 		log.Fatal("usage: records MEMBER")
 	}
-	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
-	defer stop()
-	if err := run(ctx, os.Args[1]); err != nil {
+	if err := run(context.Background(), os.Args[1]); err != nil {
 		log.Fatal(err)
 	}
 }
 
 func run(ctx context.Context, member string) error {
-	names, err := naming.Locate(ctx, nil, naming.ClientOptions{})
+	cluster, err := pc.Connect(ctx, pc.ConnectOptions{})
 	if err != nil {
 		return err
 	}
-	defer names.Close()
-	changes, err := events.NewClient(names.Addresses(), events.ClientOptions{})
-	if err != nil {
+	defer cluster.Close()
+	if err := cluster.Events.CreateTopic(ctx, topic, events.TopicOptions{}); err != nil {
 		return err
 	}
-	defer changes.Close()
-	if err := changes.CreateTopic(ctx, topic, events.TopicOptions{}); err != nil {
-		return err
-	}
-	records := &Records{changes: changes, next: 1, all: map[string]Record{}}
-	return naming.Serve(ctx, map[string]any{"records": records}, naming.ServeOptions{
-		Group: &naming.JoinOptions{Member: member, Primary: true}, // one server works
-		Object: expose.Options{
-			Serial:    true, // one call at a time, so Records needs no lock
-			Contracts: map[string]expose.Contract{"save": expose.Idempotent, "all": expose.ReadOnly},
+	records := &Records{changes: cluster.Events, next: 1, all: map[string]Record{}}
+	return pc.Serve(ctx, "records", records, pc.Options{
+		Serial:     true, // one call at a time, so Records needs no lock
+		ReadOnly:   []string{"all"},
+		Idempotent: []string{"save"},
+		Adjust: func(o *replica.Options) {
+			o.Group.Member, o.Group.Primary = member, true // one server works
+			o.Ready = func(uris map[string]python.URI) { fmt.Println("serving", uris["records"]) }
 		},
-		Ready: func(uris map[string]python.URI) { fmt.Println("serving", uris["records"]) },
 	})
 }
 

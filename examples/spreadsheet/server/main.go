@@ -6,21 +6,20 @@ import (
 	"context"
 	"fmt"
 	"log"
-	"os/signal"
-	"syscall"
 
+	pc "github.com/pyro-cluster/pyro-cluster"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/examples/spreadsheet"
-	"github.com/pyro-cluster/pyro-cluster/naming"
+	"github.com/pyro-cluster/pyro-cluster/replica"
 )
 
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
-	defer stop()
-	err := naming.Serve(ctx, map[string]any{"http.credit": spreadsheet.Desk{}}, naming.ServeOptions{
-		Group:  &naming.JoinOptions{}, // start several servers: spreadsheets notice no death of one
-		Object: spreadsheet.Exposed,
-		Ready:  func(uris map[string]python.URI) { fmt.Println("serving", uris["http.credit"]) },
+	// Start several servers: spreadsheets notice no death of one.
+	err := pc.Serve(context.Background(), "http.credit", spreadsheet.Desk{}, pc.Options{
+		Adjust: func(o *replica.Options) {
+			o.Object = spreadsheet.Exposed
+			o.Ready = func(uris map[string]python.URI) { fmt.Println("serving", uris["http.credit"]) }
+		},
 	})
 	if err != nil {
 		log.Fatal(err)

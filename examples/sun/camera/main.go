@@ -26,11 +26,12 @@ func main() {
 }
 
 func run(ctx context.Context) error {
-	client, err := sun.Connect(ctx)
+	cluster, err := sun.Connect(ctx)
 	if err != nil {
 		return err
 	}
-	defer client.Close()
+	defer cluster.Close()
+	client := cluster.Events
 	topic, err := client.TopicStatus(ctx, sun.Raw)
 	if err != nil {
 		return err

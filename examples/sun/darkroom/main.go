@@ -24,11 +24,12 @@ func main() {
 }
 
 func run(ctx context.Context) error {
-	client, err := sun.Connect(ctx)
+	cluster, err := sun.Connect(ctx)
 	if err != nil {
 		return err
 	}
-	defer client.Close()
+	defer cluster.Close()
+	client := cluster.Events
 	done, err := client.TopicStatus(ctx, sun.Images)
 	if err != nil {
 		return err

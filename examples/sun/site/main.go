@@ -33,11 +33,12 @@ func main() {
 }
 
 func run(ctx context.Context, address string) error {
-	client, err := sun.Connect(ctx)
+	cluster, err := sun.Connect(ctx)
 	if err != nil {
 		return err
 	}
-	defer client.Close()
+	defer cluster.Close()
+	client := cluster.Events
 	listener, err := net.Listen("tcp", address)
 	if err != nil {
 		return err

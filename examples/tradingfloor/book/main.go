@@ -4,13 +4,10 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"log"
-	"os/signal"
-	"syscall"
 
-	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	pc "github.com/pyro-cluster/pyro-cluster"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/replica"
 )
@@ -61,21 +58,14 @@ func (b *Book) Total() Desk {
 	return total
 }
 
-// Snapshot returns the whole book.
-func (b *Book) Snapshot() ([]byte, error) { return json.Marshal(b.Desks) }
-
-// Restore replaces it.
-func (b *Book) Restore(state []byte) error {
-	clear(b.Desks)
-	return json.Unmarshal(state, &b.Desks)
-}
-
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
-	defer stop()
-	err := replica.Serve(ctx, "book", &Book{Desks: map[string]Desk{}}, replica.Options{
-		Object: expose.Options{Contracts: map[string]expose.Contract{"desk": expose.ReadOnly, "total": expose.ReadOnly}},
-		Ready:  func(uris map[string]python.URI) { fmt.Println("serving", uris["book"]) },
+	err := pc.Serve(context.Background(), "book", &Book{Desks: map[string]Desk{}}, pc.Options{
+		Replicated:    true,
+		Deterministic: true, // every replica runs every trade, and answers reads
+		ReadOnly:      []string{"desk", "total"},
+		Adjust: func(o *replica.Options) {
+			o.Ready = func(uris map[string]python.URI) { fmt.Println("serving", uris["book"]) }
+		},
 	})
 	if err != nil {
 		log.Fatal(err)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/json"
 	"reflect"
 	"testing"
 )
@@ -10,12 +11,12 @@ func TestTradeAgain(t *testing.T) {
 	t.Parallel()
 	book := &Book{Desks: map[string]Desk{}}
 	book.Trade("desk 1", 1, "Alpha", 5, 100)
-	state, err := book.Snapshot()
+	state, err := json.Marshal(book)
 	if err != nil {
 		t.Fatal(err)
 	}
-	restored := &Book{Desks: map[string]Desk{"old": {}}}
-	if err := restored.Restore(state); err != nil {
+	restored := &Book{Desks: map[string]Desk{}}
+	if err := json.Unmarshal(state, restored); err != nil {
 		t.Fatal(err)
 	}
 	want := Desk{Ticket: 1, Amounts: map[string]int{"Alpha": 5}, Paid: 100}

@@ -12,12 +12,12 @@ import (
 	"sync/atomic"
 	"syscall"
 
-	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	pc "github.com/pyro-cluster/pyro-cluster"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/examples/tradingfloor"
 	"github.com/pyro-cluster/pyro-cluster/failover"
-	"github.com/pyro-cluster/pyro-cluster/naming"
+	"github.com/pyro-cluster/pyro-cluster/replica"
 )
 
 // years is how long the insurances last that the desks trade.
@@ -81,26 +81,16 @@ func main() {
 }
 
 func run(ctx context.Context) error {
-	names, err := naming.Locate(ctx, nil, naming.ClientOptions{})
+	cluster, err := pc.Connect(ctx, pc.ConnectOptions{})
 	if err != nil {
 		return err
 	}
-	defer names.Close()
-	client, err := events.NewClient(names.Addresses(), events.ClientOptions{})
+	defer cluster.Close()
+	quotes, err := cluster.Events.Subscribe(ctx, events.SubscribeOptions{Topics: []string{tradingfloor.Prices}})
 	if err != nil {
 		return err
 	}
-	defer client.Close()
-	quotes, err := client.Subscribe(ctx, events.SubscribeOptions{Topics: []string{tradingfloor.Prices}})
-	if err != nil {
-		return err
-	}
-	c := &Credit{
-		calculator: failover.New("calculator", names, failover.Options{}),
-		book:       failover.New("book", names, failover.Options{}),
-	}
-	defer c.calculator.Close()
-	defer c.book.Close()
+	c := &Credit{calculator: cluster.Proxy("calculator"), book: cluster.Proxy("book")}
 	if err := c.hear(ctx, quotes); err != nil { // no cell gets an answer before there are prices
 		return err
 	}
@@ -113,13 +103,13 @@ func run(ctx context.Context) error {
 			}
 		}
 	}()
-	err = naming.Serve(ctx, map[string]any{"http.credit": c}, naming.ServeOptions{
-		Group: &naming.JoinOptions{}, // start several: cells notice no death of one
-		Object: expose.Options{
-			Params:    map[string][]string{"spread": {"company"}, "premium": {"company", "amount", "years"}},
-			Contracts: map[string]expose.Contract{"spread": expose.ReadOnly, "premium": expose.ReadOnly, "positions": expose.ReadOnly},
+	// Start several: cells notice no death of one.
+	err = pc.Serve(ctx, "http.credit", c, pc.Options{
+		ReadOnly: []string{"spread", "premium", "positions"},
+		Adjust: func(o *replica.Options) {
+			o.Object.Params = map[string][]string{"spread": {"company"}, "premium": {"company", "amount", "years"}}
+			o.Ready = func(uris map[string]python.URI) { fmt.Println("serving", uris["http.credit"]) }
 		},
-		Ready: func(uris map[string]python.URI) { fmt.Println("serving", uris["http.credit"]) },
 	})
 	return errors.Join(err, context.Cause(ctx))
 }

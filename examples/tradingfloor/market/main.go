@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	pc "github.com/pyro-cluster/pyro-cluster"
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/examples/tradingfloor"
 	"github.com/pyro-cluster/pyro-cluster/naming"
@@ -26,24 +27,19 @@ func main() {
 }
 
 func run(ctx context.Context) error {
-	names, err := naming.Locate(ctx, nil, naming.ClientOptions{})
+	cluster, err := pc.Connect(ctx, pc.ConnectOptions{})
 	if err != nil {
 		return err
 	}
-	defer names.Close()
-	client, err := events.NewClient(names.Addresses(), events.ClientOptions{})
-	if err != nil {
-		return err
-	}
-	defer client.Close()
+	defer cluster.Close()
 	fmt.Println("serving prices when it is elected")
 	for {
-		office, err := names.Lock(ctx, "market", naming.LockOptions{Value: fmt.Sprint("process ", os.Getpid()), TTL: 2 * time.Second})
+		office, err := cluster.Names.Lock(ctx, "market", naming.LockOptions{Value: fmt.Sprint("process ", os.Getpid()), TTL: 2 * time.Second})
 		if err != nil {
 			return err
 		}
 		elected, cancel := office.Context(ctx) // ends when another one may have been elected
-		publish(elected, client, office.Fence)
+		publish(elected, cluster.Events, office.Fence)
 		cancel()
 		if ctx.Err() != nil {
 			return office.Unlock(context.WithoutCancel(ctx)) // so that the other one need not wait

@@ -14,7 +14,7 @@ import (
 // supported lists the packages that docs/upgrading.md promises, and the single names of other
 // packages that package server exposes.
 var supported = strings.Fields(`
-	acl agents agents/agent core core/auth core/certs core/container core/expose core/python
+	. acl agents agents/agent core core/auth core/certs core/container core/expose core/python
 	events failover gateway metrics naming replica server server/servertest tracing
 	cluster.Profile cluster.LogStore cluster.ErrDamaged cluster.ErrNewerVersion
 `)
@@ -42,6 +42,7 @@ func TestLibrary(t *testing.T) {
 			"part":  "type Mode int\nconst Fast Mode = 1\nfunc Other() {}\ntype Entry struct{ Lost int }",
 			"alias": "import \"m/part\"\ntype Entry = part.Entry",
 			"gone":  "",
+			".":     "func Serve() {}",
 		})
 		after := makeModule(t, map[string]string{
 			"moved": "import \"m/b\"\ntype T = b.U\nfunc New(...b.U) *T { return nil }\nfunc Get() b.V { return b.V{} }",
@@ -49,9 +50,11 @@ func TestLibrary(t *testing.T) {
 			"old":   "type T struct{}",
 			"part":  "type Mode int\ntype Entry struct{}",
 			"alias": "import \"m/part\"\ntype Entry = part.Entry",
+			".":     "",
 		})
-		got := compare(t, before, after, "moved", "old", "part.Mode", "alias", "gone")
+		got := compare(t, before, after, ".", "moved", "old", "part.Mode", "alias", "gone")
 		want := []string{
+			"./..Serve: removed",
 			"./alias.Entry.Lost: removed",
 			"./moved.(*T).Gone: removed",
 			"./moved.Get: changed from func() T to func() m/b.V",
@@ -73,7 +76,7 @@ func makeModule(t *testing.T, sources map[string]string) string {
 	dir := t.TempDir()
 	write(t, filepath.Join(dir, "go.mod"), "module m\ngo 1.27\n")
 	for name, text := range sources {
-		write(t, filepath.Join(dir, name, "x.go"), "package "+name+"\n"+text)
+		write(t, filepath.Join(dir, name, "x.go"), "package "+strings.ReplaceAll(name, ".", "m")+"\n"+text)
 	}
 	return dir
 }

@@ -1,26 +1,13 @@
-// Command server serves a bank behind mutual TLS, and enforces the cluster's ACL.
+// Command server serves a bank.  Its environment puts it behind mutual TLS and the cluster's ACL.
 package main
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"log"
-	"os/signal"
-	"path/filepath"
-	"strings"
-	"syscall"
 
+	pc "github.com/pyro-cluster/pyro-cluster"
 	"github.com/pyro-cluster/pyro-cluster/core"
-	"github.com/pyro-cluster/pyro-cluster/core/certs"
-	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/naming"
-)
-
-var (
-	pki     = flag.String("pki", "pki", "directory of the certificates")
-	nodes   = flag.String("nodes", "localhost:7100,localhost:7200,localhost:7300", "addresses of the nodes")
-	address = flag.String("address", "localhost:7000", "host and port at which clients reach this server")
 )
 
 // Bank tells its callers who they are.
@@ -35,30 +22,7 @@ func (Bank) Freeze(ctx context.Context, account string) string {
 }
 
 func main() {
-	flag.Parse()
-	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
-	defer stop()
-	if err := run(ctx); err != nil {
+	if err := pc.Serve(context.Background(), "bank", Bank{}, pc.Options{}); err != nil {
 		log.Fatal(err)
 	}
-}
-
-func run(ctx context.Context) error {
-	files, err := certs.Open(certs.Options{
-		Cert: filepath.Join(*pki, "bank.pem"),
-		Key:  filepath.Join(*pki, "bank.key"),
-		CA:   filepath.Join(*pki, "ca.pem"),
-	})
-	if err != nil {
-		return err
-	}
-
-	return naming.Serve(ctx, map[string]any{"bank": Bank{}}, naming.ServeOptions{
-		Nodes:   strings.Split(*nodes, ","),
-		Client:  naming.ClientOptions{Proxy: core.ProxyOptions{TLSSource: files.Config}},
-		Address: *address,
-		Daemon:  core.DaemonOptions{Advertise: *address, TLS: files.Server()},
-		Group:   &naming.JoinOptions{},
-		Ready:   func(uris map[string]python.URI) { fmt.Println("serving", uris["bank"]) },
-	})
 }

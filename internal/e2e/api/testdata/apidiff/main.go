@@ -2,7 +2,7 @@
 //
 //	apidiff OLD_DIRECTORY NEW_DIRECTORY PACKAGE[.NAME]...
 //
-// A PACKAGE is a path within the module.  With a NAME, only that name is compared, together with
+// A PACKAGE is a path within the module, or "." for its root.  With a NAME, only that name is compared, together with
 // the constants and variables of that type.  Names that were deprecated in the old version are left out.
 //
 // golang.org/x/exp/cmd/apidiff reports a type that has moved to another package as changed, even if
@@ -11,6 +11,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"go/token"
 	"go/types"
@@ -84,7 +85,8 @@ func load(dir string, api supported) map[string]*packages.Package {
 	}
 	byPath := map[string]*packages.Package{}
 	for _, p := range all {
-		byPath[strings.TrimPrefix(p.PkgPath, p.Module.Path+"/")] = p
+		path := strings.TrimPrefix(p.PkgPath+"/", p.Module.Path+"/")
+		byPath[cmp.Or(strings.TrimSuffix(path, "/"), ".")] = p
 	}
 	return byPath
 }

@@ -16,7 +16,7 @@ type supported map[string][]string
 func parseAPI(args []string) supported {
 	api := supported{}
 	for _, arg := range args {
-		if path, name, hasName := strings.Cut(arg, "."); hasName {
+		if path, name, hasName := strings.Cut(arg, "."); hasName && arg != "." {
 			api[path] = append(api[path], name)
 		} else {
 			api[path] = nil
