@@ -11,7 +11,6 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/builds"
-	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/versions"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/admission"
 )
 
@@ -20,9 +19,6 @@ var errGap = errors.New("replica: purged events are not covered by a snapshot")
 
 // errClaimEnded stops the replay after a release or a new claim.
 var errClaimEnded = errors.New("replica: the claim has ended")
-
-var errPrimaryMode = errors.New("replica: the object is stored in primary mode, and a stored object cannot change its mode: " +
-	"set replica.Options.Primary, or leave out Deterministic in the root package")
 
 // follow waits until this build runs the log, and then applies it.  It starts from a fresh snapshot if another
 // replica can save one.  It begins anew if the claim ends, or if the events that it needs were purged or call a
@@ -176,20 +172,9 @@ func (m *member) apply(e event) error {
 	case kindVote:
 		return m.countVote(e.number, r)
 	default:
-		return checkKind(kind[0])
+		return modeError(kind[0], false)
 	}
 	return r.End()
-}
-
-// checkKind returns an error unless active mode writes events of this kind.
-func checkKind(kind byte) error {
-	switch {
-	case kind == kindClaim, kind == kindState:
-		return errPrimaryMode
-	case kind == 0, kind > builds.KindClaimedCalls:
-		return fmt.Errorf("replica: a record of kind %d was %w", kind, versions.ErrNewer)
-	}
-	return nil
 }
 
 // changeClaim applies a claim or a release.  The replicas of the next claim join anew, and vote among themselves.

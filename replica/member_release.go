@@ -44,36 +44,46 @@ func (m *member) retire(ctx context.Context, finish func()) error {
 	m.phase.Store(uint32(phaseDrained))
 	// The engine ends if its state is of no use, as when another build has claimed the log.
 	life := m.readIndexer.life
-	if err := m.finalSnapshot(life); err != nil && life.Err() == nil {
+	released, err := m.finalSnapshot(life)
+	if err != nil && life.Err() == nil {
 		m.logger.Warn("no fresh snapshot for the next replica", slog.Any("error", err))
 	}
 	m.hasLeft.Store(true)
 	ctx, cancel = context.WithTimeout(ctx, leaveTimeout)
 	defer cancel()
-	return m.log.append(ctx, 0, appendMember(kindLeave, m.id))
+	if err := m.log.append(ctx, 0, appendMember(kindLeave, m.id)); err != nil || released == 0 {
+		return err
+	}
+	// The purge comes last, and spares the event above.  A standby's read of an emptied log would wait for ever.
+	return m.log.purge(ctx, released+1)
 }
 
 // finalSnapshot makes sure that a snapshot covers this replica's calls, since another build may not replay them.  If
-// no other replica delivers, it saves its own state.
-func (m *member) finalSnapshot(ctx context.Context) error {
+// no other replica delivers, it saves its own state.  If the snapshot also covers a release, released is its number.
+func (m *member) finalSnapshot(ctx context.Context) (released uint64, err error) {
 	var isReleased bool
-	err := m.whileSaving(ctx, func(ctx context.Context) (err error) {
+	err = m.whileSaving(ctx, func(ctx context.Context) (err error) {
 		isReleased, err = m.releaseOrOrder(ctx)
 		return err
 	})
 	if isReleased {
-		err = m.saveReleased(ctx)
+		released, err = m.saveReleased(ctx)
 	}
-	if err == nil || !m.canDonate() {
+	if err != nil && m.canDonate() {
+		err = m.whileSaving(ctx, m.saveOwnState)
+	}
+	if err != nil {
+		return 0, err
+	}
+	return released, nil
+}
+
+func (m *member) saveOwnState(ctx context.Context) error {
+	_, last, err := m.log.bounds(ctx)
+	if err != nil {
 		return err
 	}
-	return m.whileSaving(ctx, func(ctx context.Context) error {
-		_, last, err := m.log.bounds(ctx)
-		if err != nil {
-			return err
-		}
-		return m.orderSnapshot(ctx, m.id, last)
-	})
+	return m.orderSnapshot(ctx, m.id, last)
 }
 
 // releaseOrOrder releases the log if no other replica needs it, and otherwise orders a snapshot.
@@ -110,26 +120,24 @@ func (m *member) release(ctx context.Context) error {
 	}
 }
 
-// saveReleased saves the snapshot at the release, or waits for another replica to do so, and then purges the log.
-func (m *member) saveReleased(ctx context.Context) error {
+// saveReleased saves the snapshot at the release, or waits for another replica to do so.  It returns the number of the
+// release, even if the save has failed.
+func (m *member) saveReleased(ctx context.Context) (released uint64, err error) {
 	var s *snapshot
 	select {
 	case s = <-m.final:
 	case <-ctx.Done():
-		return context.Cause(ctx)
+		return 0, context.Cause(ctx)
 	}
 	if s == nil {
-		return errUnsavable
+		return 0, errUnsavable
 	}
-	return m.whileSaving(ctx, func(ctx context.Context) error {
+	return s.mark, m.whileSaving(ctx, func(ctx context.Context) error {
 		err := writeSnapshot(ctx, m.snapshots, s.mark, s.state)
 		if err == errSuperseded {
 			err = m.awaitSnapshot(ctx, 1, s.mark)
 		}
-		if err != nil {
-			return err
-		}
-		return m.log.purge(ctx, s.mark+1)
+		return err
 	})
 }
 

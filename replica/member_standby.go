@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -233,7 +234,7 @@ func (s *standby) applyThrough(ctx context.Context, last uint64) error {
 // saveReplayed saves the state at this replica's claim, since it is the only one that has run the tail.
 func (s *standby) saveReplayed(ctx context.Context, claim uint64) error {
 	tail, _ := s.tail()
-	s.logger.Warn("this build has run the last calls of another", slog.String("other", tail.Build), slog.Uint64("through", tail.Last))
+	s.logger.Warn("this build has run the last calls of another", slog.String("other", cmp.Or(tail.Build, "0.10 or earlier")), slog.Uint64("through", tail.Last))
 	if err := s.applyThrough(ctx, claim); err != nil {
 		return err
 	}

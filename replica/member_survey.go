@@ -121,7 +121,7 @@ func (s *survey) add(e event, own string) error {
 			s.probe.offers[o.member] = o.phase
 		}
 	}
-	return checkKind(e.data[0])
+	return modeError(e.data[0], false)
 }
 
 // tail returns the calls of another build that no snapshot covers.  It reports false if there are none.

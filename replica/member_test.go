@@ -353,7 +353,10 @@ func TestReplicaStaysIfTheMajorityComparesNoSnapshots(t *testing.T) {
 			}
 		}
 		deposit(a)
-		restarted := w.start(&bank{})
+		restarted := w.serve(&bank{}, func(s *state) engine {
+			s.policy.accepted = []string{"n"} // Only the random snapshots have it.
+			return newMember(s, w.config(w.log))
+		})
 		deposit(restarted)
 	})
 }

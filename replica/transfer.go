@@ -144,7 +144,7 @@ func (m *member) mayHaveDonors(ctx context.Context) (found bool, err error) {
 	var foreign error
 	err = scan(ctx, m.log, first, func(e event) bool {
 		if len(e.data) > 0 {
-			foreign = checkKind(e.data[0])
+			foreign = modeError(e.data[0], false)
 			found = e.data[0] != kindVote && e.data[0] != kindLeave
 		}
 		return !found && e.number < last
