@@ -37,5 +37,10 @@
 //	admin             transfer leadership, remove nodes, change these rules
 //	all               everything
 //
-// Deny rules ("may not") take precedence over allow rules ("may").  What no rule allows is denied.
+// register:NAME implies what else a replica of NAME needs: lookup:NAME, and publish and subscribe
+// for the two topics that store a replicated Go object of that name.  It also allows creating those
+// topics as replicas do, and purging what they no longer need, but not removing them.
+//
+// Deny rules ("may not") take precedence over allow rules ("may") and over what those imply.  What no
+// rule allows is denied.
 package acl

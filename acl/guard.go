@@ -11,6 +11,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/topicrules"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -117,6 +118,9 @@ func (g *Guard) Check(ctx context.Context, do Action, name string) error {
 	d := Decision{}
 	if !c.Stranger {
 		d = rules.Decide(c, do, name)
+		if d.Line == 0 && topicrules.IsUpkeep(ctx) {
+			d = rules.decideUpkeep(c, name)
+		}
 	}
 	if g.opts.Judged != nil && (!d.Allowed || do == Admin) {
 		g.opts.Judged(c, do, name, d)

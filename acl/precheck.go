@@ -36,7 +36,8 @@ func (g *Guard) CheckAny(ctx context.Context, first Action, others ...Action) er
 // exists and what its methods are, and a failure reveals the addresses of its members.
 func (g *Guard) checkConnect(ctx context.Context, c Caller, object string) error {
 	rules := g.Rules()
-	if rules.allowsSome(c, Call, object) || rules.allowsSome(c, Lookup, object) {
+	mayLookUp := !c.Stranger && rules.Decide(c, Lookup, object).Allowed
+	if mayLookUp || rules.allowsSome(c, Call, object) {
 		return nil
 	}
 	if err := g.CheckCall(ctx, object, "*"); err != nil {

@@ -286,6 +286,9 @@ type Decision struct {
 	// if no rule matches.
 	Line       int
 	Permission string
+	// Implied says that Permission is one to register a name, and allows the action because a server
+	// of that name needs it.
+	Implied bool
 }
 
 // String returns the reason, such as `line 3: may not call:bank.close`.
@@ -293,6 +296,8 @@ func (d Decision) String() string {
 	switch {
 	case d.Line == 0:
 		return "no rule allows it"
+	case d.Implied:
+		return fmt.Sprintf("line %d: may %s, which implies the lookup of that name and the use of its replicas' topics", d.Line, d.Permission)
 	case d.Allowed:
 		return fmt.Sprintf("line %d: may %s", d.Line, d.Permission)
 	}
@@ -305,6 +310,15 @@ func (d Decision) String() string {
 // The name may be a pattern: prices.* stands for all names that begin with "prices.".  The action
 // is then allowed only if a single permission allows all of them, and none of them is denied.
 func (r *Rules) Decide(c Caller, do Action, name string) Decision {
+	d := r.decideStated(c, do, name)
+	if d.Line != 0 {
+		return d
+	}
+	return r.decideImplied(c, do, name)
+}
+
+// decideStated is Decide without the permissions that others imply.
+func (r *Rules) decideStated(c Caller, do Action, name string) Decision {
 	object, method := folded(do, name), ""
 	if do == Call {
 		object, method = splitCall(name)
@@ -316,12 +330,12 @@ func (r *Rules) Decide(c Caller, do Action, name string) Decision {
 		}
 		for _, p := range x.not {
 			if p.isAbout(do) && overlaps(p.name, object) && (do != Call || overlaps(p.method, method)) {
-				return Decision{false, x.line, p.text}
+				return Decision{Line: x.line, Permission: p.text}
 			}
 		}
 		for _, p := range x.may {
 			if allowed.Line == 0 && p.isAbout(do) && Matches(p.name, object) && (do != Call || Matches(p.method, method)) {
-				allowed = Decision{true, x.line, p.text}
+				allowed = Decision{Allowed: true, Line: x.line, Permission: p.text}
 			}
 		}
 	}

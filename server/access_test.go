@@ -211,6 +211,9 @@ func (n *closedNode) proxy(object string, c credentials) *core.Proxy {
 
 // permits reports whether a row of the access tables admits a user.
 func permits(who, user string) bool {
+	if user == "register" && permits(who, "lookup") { // It implies the lookup.
+		return true
+	}
 	return who == public || who == authenticated || user == "all" || slices.Contains(strings.Fields(who), user)
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/topicrules"
 )
 
 // maxSettingsBytes bounds the settings of a topic.
@@ -36,11 +37,7 @@ func (d *durable) methods() []expose.Method {
 	}
 }
 
-func (d *durable) callCreate(ctx context.Context, args []any) (any, error) {
-	topic, err := d.auth.topicFor(ctx, registerAction, args[0])
-	if err != nil {
-		return nil, err
-	}
+func (d *durable) callCreate(ctx context.Context, args []any) (_ any, err error) {
 	var limits fsm.Limits
 	if limits.Age, err = secondsOf("keep", args[1]); err != nil {
 		return nil, err
@@ -58,6 +55,14 @@ func (d *durable) callCreate(ctx context.Context, args []any) (any, error) {
 	replaces, ok := args[5].(bool)
 	if !ok {
 		return nil, python.TypeError.New("replace is %s, want a bool", python.TypeName(args[5]))
+	}
+	request := ctx
+	if limits == (fsm.Limits{}) && settings == protocol.ObjectLog {
+		request = topicrules.WithUpkeep(ctx)
+	}
+	topic, err := d.auth.topicFor(request, registerAction, args[0])
+	if err != nil {
+		return nil, err
 	}
 	if replaces {
 		return nil, d.replace(ctx, topic, limits, settings)
@@ -90,7 +95,7 @@ func (d *durable) callRemove(ctx context.Context, args []any) (any, error) {
 }
 
 func (d *durable) callPurge(ctx context.Context, args []any) (any, error) {
-	topic, err := d.auth.topicFor(ctx, removeAction, args[0])
+	topic, err := d.auth.topicFor(topicrules.WithUpkeep(ctx), removeAction, args[0])
 	if err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package topicrules
 
 import (
+	"context"
 	"strings"
 	"unicode"
 
@@ -33,6 +34,30 @@ func ObjectTopic(object string) string {
 	}
 	return name.String()
 }
+
+// Owner returns the object whose log or snapshots a topic would hold.  It reports false for other
+// topics, and for patterns.  The log of "bank.snapshots" has the same name as the snapshots of "bank",
+// and belongs to the latter.
+func Owner(name string) (object string, ok bool) {
+	escaped, ok := strings.CutPrefix(topic.Fold(name), ObjectPrefix)
+	if !ok || strings.Contains(escaped, "*") {
+		return "", false
+	}
+	log := ObjectPrefix + strings.TrimSuffix(escaped, SnapshotsSuffix)
+	object = ObjectOfTopic(log)
+	return object, object != "" && topic.Fold(ObjectTopic(object)) == log
+}
+
+type upkeepKey struct{}
+
+// WithUpkeep marks a request that replicas make to keep their topics: a creation without limits, or a purge.
+// The ACL allows these to replicas, without the other uses of the same actions.
+func WithUpkeep(ctx context.Context) context.Context {
+	return context.WithValue(ctx, upkeepKey{}, true)
+}
+
+// IsUpkeep reports whether ctx comes from [WithUpkeep].
+func IsUpkeep(ctx context.Context) bool { return ctx.Value(upkeepKey{}) != nil }
 
 // ObjectOfTopic undoes [ObjectTopic] for a topic in lower case: "^b" is "B", and "^^" is "^".
 func ObjectOfTopic(folded string) string {
