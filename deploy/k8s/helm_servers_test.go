@@ -12,6 +12,7 @@ import (
 	"testing/fstest"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/serveenv"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
@@ -149,11 +150,23 @@ func TestChartOfServersTakesUsualValues(t *testing.T) {
 	}
 }
 
+func TestChartOfServersTakesMaxSurge(t *testing.T) {
+	t.Parallel()
+	for _, want := range []string{"2", "100%"} {
+		got := installServers(t, "--set=maxSurge="+want).deployments[0].Spec.Strategy.RollingUpdate.MaxSurge
+		if *got != intstr.Parse(want) {
+			t.Errorf("got %+v, want %s", *got, want)
+		}
+	}
+}
+
 func TestChartOfServersRefuses(t *testing.T) {
 	t.Parallel()
 	checkRefusals(t, serverChart, "image=bank:1", map[string]string{
 		"image=":                     "image is missing",
 		"replica=3":                  "'replica' not allowed",
+		"maxSurge=0":                 "maxSurge",
+		"maxSurge=0%":                "maxSurge",
 		"fullnameOverride=broker":    "the name of the nodes",
 		"mode=stock":                 "needs sidecar.object",
 		"sidecar.port=7000":          "only mode=stock",

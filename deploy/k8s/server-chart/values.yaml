@@ -13,6 +13,11 @@ mode: server
 replicas: 3
 autoscaled: false # ignores replicas, and leaves the number to your autoscaler
 
+# How many new pods an update starts beside the old ones, as a number or a percentage of the replicas.
+# In active mode, the new build of a Go object serves only once all old pods have stopped, so with 1 an update
+# ends on one serving replica. "100%" keeps the capacity. A replicated Python object has at most 16 members in all.
+maxSurge: 1
+
 # Names the objects in place of the release's name. Set it if this chart is a dependency of another.
 fullnameOverride: ""
 

@@ -8,7 +8,7 @@ spec:
   replicas: {{ .Values.replicas }}
   {{- end }}
   strategy:
-    rollingUpdate: {maxUnavailable: 0, maxSurge: 1} # a new pod is ready before an old one leaves
+    rollingUpdate: {maxUnavailable: 0, maxSurge: {{ .Values.maxSurge | default 1 | toJson }} } # a new pod is ready before an old one leaves
   {{- if hasKey .Values "minReadySeconds" }}
   minReadySeconds: {{ .Values.minReadySeconds }}
   {{- else }}
