@@ -196,7 +196,7 @@ const (
 //
 // Besides KindAddTopic, format 9 allows a new kind of record in the logs of replicated objects.
 // It also changes which segments a size limit drops, see sparingFormat.  Besides KindReport, format 10
-// remembers more ids of events, see olderIDsFormat.
+// remembers more ids of events, see olderIDsFormat, and allows more drains, see standbyFormat.
 const Format = 10
 
 // MinFormat is the lowest format with which the services of a node work.  The state machine itself

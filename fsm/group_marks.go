@@ -152,6 +152,9 @@ func (t *txn) renewDrained(group, id string) bool {
 	return drained
 }
 
+// standbyFormat is the format from which a standby allows the last live member to be drained.
+const standbyFormat = 10
+
 // drain runs a KindDrainMember.
 func (t *txn) drain(group, id string) Code {
 	g, _ := t.Group(group)
@@ -160,7 +163,10 @@ func (t *txn) drain(group, id string) Code {
 		return UnknownName
 	}
 	m := g.Members[i]
-	takesOver := func(other Member) bool { return other.ID != id && other.rank() <= m.rank() }
+	takesOver := func(other Member) bool {
+		isFit := other.rank() <= m.rank() || (t.format >= standbyFormat && other.IsStandby())
+		return other.ID != id && isFit
+	}
 	if (m.Health == Alive || m.IsUnready()) && !slices.ContainsFunc(g.Members, takesOver) {
 		return ConditionFailed
 	}

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"cmp"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -93,6 +94,17 @@ const UnreadyPrefix = "unready: "
 func (m Member) IsUnready() bool {
 	return m.Health == Suspect && strings.HasPrefix(m.Reason, UnreadyPrefix)
 }
+
+// standbyReason matches the reason of a standby, which has its build and an offset.  [KindDrainMember]
+// depends on it, so it must not change.
+var standbyReason = regexp.MustCompile(`^` + UnreadyPrefix + `standby \S+ \d+$`)
+
+// IsStandby reports whether the member is a healthy replica of a Go object that waits for another build
+// to stop.  Such a member is unready, so that it gets no calls.
+func (m Member) IsStandby() bool { return m.IsUnready() && standbyReason.MatchString(m.Reason) }
+
+// IsHealthy reports whether the member is alive or a standby.
+func (m Member) IsHealthy() bool { return m.Health == Alive || m.IsStandby() }
 
 // IsDead reports whether the member is suspect because the nodes cannot reach it.
 func (m Member) IsDead() bool { return m.Health == Suspect && !m.IsUnready() && !m.IsDrained() }

@@ -80,10 +80,15 @@ func (m *meters) start(ctx context.Context, ns *Client, uris map[string]python.U
 	ctx, cancel := context.WithCancel(ctx)
 	var loop sync.WaitGroup
 	loop.Go(func() {
-		for deadline.Sleep(ctx, memberstats.Interval) {
+		pause := memberstats.Interval
+		if memberstats.ReplicaFrom(ctx).Build != "" {
+			pause = 0 // The nodes learn a replica's build from its reports.
+		}
+		for ; deadline.Sleep(ctx, pause); pause = memberstats.Interval {
 			for group, uri := range uris {
 				stats := m.objects[group].TakeMessage()
 				stats.Report = memberstats.AddSerial(ctx, stats.Report)
+				stats.Replica = memberstats.ReplicaFrom(ctx)
 				// The next report makes up for a lost one.
 				_ = ns.nodes.Ask(ctx, "report_stats", nil, group, uri.String(), stats)
 			}

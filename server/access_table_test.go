@@ -140,6 +140,7 @@ func methodAccess(server python.URI) map[string]map[string]accessRow {
 			"call_rules":   needs(authenticated, "x", []string{"m"}),
 			"authenticate": needs(authenticated, "token", "audience"),
 			"member_stats": needs(authenticated, ""),
+			"go_objects":   needs(authenticated, ""),
 			"report_stats": needs("register", "g", "u", map[string]any{}),
 			"survey_acl":   needs(authenticated, ""),
 			"unenforced":   needs(authenticated, ""),

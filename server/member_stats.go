@@ -14,6 +14,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/builds"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/memberstats"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/outcomes"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/deadline"
@@ -44,6 +45,7 @@ func (n *Node) statsMethods() []expose.Method {
 	return []expose.Method{
 		{Name: "report_stats", Params: []expose.Param{{Name: "group"}, {Name: "uri"}, {Name: "stats"}}, Contract: expose.Idempotent, Func: n.reportStats},
 		{Name: "member_stats", Params: []expose.Param{{Name: "group"}}, Contract: expose.ReadOnly, Func: n.listStats},
+		{Name: "go_objects", Params: []expose.Param{{Name: "object"}}, Contract: expose.ReadOnly, Func: n.listGoObjects},
 	}
 }
 
@@ -98,12 +100,27 @@ func (n *Node) putReport(r *memberReport) error {
 	if err != nil || n.isDriven(r.Group) {
 		return err
 	}
+	if r.Replica.Build != "" && n.isWaiting(r.Group, r.URI) {
+		n.members.table.Excuse(r.Group, r.URI)
+	}
 	if service := (outcomes.Subject{Object: r.Group}); growth.IsPast {
 		n.outcomes.AddPast(service, growth.Counts)
 	} else {
 		n.outcomes.Add(service, growth.Update)
 	}
 	return nil
+}
+
+// isWaiting reports whether the replica at a URI is a standby of another build, or is blocked.
+func (n *Node) isWaiting(group, uri string) bool {
+	view := n.localView()
+	if view == nil {
+		return false
+	}
+	g, _ := view.Group(group)
+	return slices.ContainsFunc(g.Members, func(m fsm.Member) bool {
+		return m.URI == uri && builds.ParseStanding(m.Reason) != builds.Standing{}
+	})
 }
 
 // isDriven reports whether a group is a replicated Python object.  The leader counts such an

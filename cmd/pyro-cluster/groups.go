@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/builds"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/escape"
@@ -64,8 +65,10 @@ type memberRow struct {
 
 // works returns the ACTIVE cell, which says whether the member gets calls.
 func (r *memberRow) works() string {
-	switch {
-	case r.Standby:
+	switch standing := builds.ParseStanding(r.Reason); {
+	case standing.IsBlocked():
+		return "blocked"
+	case r.Standby, standing.IsStandby():
 		return "standby"
 	case !r.Alive && !strings.HasPrefix(r.Reason, fsm.UnreadyPrefix): // unready members get calls if none is ready
 		return "no"
@@ -73,12 +76,24 @@ func (r *memberRow) works() string {
 	return "yes"
 }
 
+// reason returns the REASON cell.
+func (r *memberRow) reason() string {
+	switch standing := builds.ParseStanding(r.Reason); {
+	case standing.IsBlocked():
+		return fmt.Sprintf("build %s: %s", standing.Build, display.ErrorText(standing.Obstacle))
+	case standing.IsStandby():
+		return fmt.Sprintf("build %s waits to take over", standing.Build)
+	}
+	return display.ErrorText(r.Reason)
+}
+
 func newNSMembers(e *env.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "members GROUP",
 		Short: "List the members of an object group",
 		Long: `members lists the servers of an object group.  ACTIVE shows which members get calls: all live members, or just one in an active/standby group
-(ns join --style primary).  REASON says why a member is considered dead.
+(ns join --style primary).  REASON says why a member is considered dead.  A replica of a Go object is a standby while another build serves, and is
+blocked if it cannot take over.
 For servers that use pc.serve or naming.Serve, a second table shows the calls of the last 30 seconds.`,
 		Example: "  pyro-cluster ns members jokegen",
 		Args:    env.Exactly("GROUP"),
@@ -102,7 +117,7 @@ For servers that use pc.serve or naming.Serve, a second table shows the calls of
 				return e.Print(cmd.OutOrStdout(), rows, func(w io.Writer) {
 					env.Row(w, "MEMBER", "URI", "ZONE", "WEIGHT", "ALIVE", "ACTIVE", "REASON")
 					for _, r := range rows {
-						env.Row(w, r.Member, r.URI, r.Zone, r.Weight, r.Alive, r.works(), display.ErrorText(r.Reason))
+						env.Row(w, r.Member, r.URI, r.Zone, r.Weight, r.Alive, r.works(), r.reason())
 					}
 					printMemberStats(w, stats)
 				})

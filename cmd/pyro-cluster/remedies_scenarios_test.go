@@ -40,6 +40,8 @@ var withoutRemedy = map[string]string{
 	diagnosis.OtherBackups:        "it needs a second cluster; TestBackupsOfALostClusterStay follows its advice",
 	diagnosis.FormatHeld:          "it needs the data of a release with an older log format",
 	diagnosis.ACLFileDiffers:      "it needs a node with a file; TestStatusNotesADifferentACLFile follows its advice",
+	diagnosis.ReplicasDisagree:    "the remedy changes a Go program",
+	diagnosis.StandbyWaiting:      "it is reported after 5 minutes",
 	diagnosis.ReplicatedNote:      "the remedy changes a Python program",
 
 	diagnosis.SubscriptionFailing:       "TestStatusTellsTheTruthAboutJobs mends the workers",

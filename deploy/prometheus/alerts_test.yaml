@@ -292,6 +292,18 @@ tests:
           - {labels: '{alertname="PyroReplicatedObjectStuck", severity="critical", pyro_cluster="bad"}', value: 1}
           - {labels: '{alertname="PyroReplicatedMemberAway", severity="warning", pyro_cluster="bad"}', value: 1}
 
+  - name: a method of a Go object is not deterministic
+    interval: 1m
+    input_series:
+      - *scraped
+      - {series: 'pyro_problems{job="pyro-cluster", pyro_cluster="bad", instance="bad1", condition="replicas_disagree"}', values: 1+0x20}
+      - {series: 'pyro_problems{job="pyro-cluster", pyro_cluster="good", instance="good1", condition="replicas_disagree"}', values: 0+0x20}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="PyroReplicasDisagree", severity="critical", pyro_cluster="bad"}', value: 1}
+
   - name: the tables of a replicated object fill up
     interval: 1m
     input_series:

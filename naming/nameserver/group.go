@@ -217,29 +217,33 @@ func nodeGroup(v *fsm.View, name string, here python.URI) fsm.Group {
 
 // standbys decides which members get no calls.  In an active/standby group that is all but the
 // primary.  Otherwise it is the unready and the drained members, while a healthier member exists.
+// If no member is alive, the replicas that wait to take over count as the healthiest.
 type standbys struct {
 	hasPrimary             bool
 	primary                string // the primary's member id
 	anyAlive, anyInService bool
+	isHandover             bool // no member is alive, and a replica of another build is about to take over
 }
 
 func standbysOf(g *fsm.Group) standbys {
 	if primary, ok := g.Primary(); ok {
 		return standbys{hasPrimary: true, primary: primary.ID}
 	}
-	anyAlive := slices.ContainsFunc(g.Members, isHealthy)
+	anyAlive := slices.ContainsFunc(g.Members, passesChecks)
 	anyInService := anyAlive || slices.ContainsFunc(g.Members, fsm.Member.IsUnready)
-	return standbys{anyAlive: anyAlive, anyInService: anyInService}
+	isHandover := !anyAlive && slices.ContainsFunc(g.Members, fsm.Member.IsStandby)
+	return standbys{anyAlive: anyAlive, anyInService: anyInService, isHandover: isHandover}
 }
 
 func (s standbys) include(m fsm.Member) bool {
 	if s.hasPrimary {
 		return m.ID != s.primary
 	}
-	return (s.anyAlive && m.IsUnready()) || (s.anyInService && m.IsDrained())
+	hasBetter := s.anyAlive || (s.isHandover && !m.IsStandby())
+	return (hasBetter && m.IsUnready()) || (s.anyInService && m.IsDrained())
 }
 
-func isHealthy(m fsm.Member) bool { return m.Health == fsm.Alive }
+func passesChecks(m fsm.Member) bool { return m.Health == fsm.Alive }
 
 // memberDict describes a member to a client.  [memberDigest] has to cover each field that it reads.
 func memberDict(m fsm.Member, standbys standbys) map[string]any {
@@ -263,13 +267,13 @@ func groupDict(v *fsm.View, g *fsm.Group, members []fsm.Member, standbys standby
 }
 
 // pick chooses the member that a lookup returns.  In an active/standby group that is the primary.
-// Otherwise it is a weighted random choice among the live members, or else among the unready ones,
-// the drained ones, or all.
+// Otherwise it is a weighted random choice among the live members, or else among the standbys of
+// another build, the unready ones, the drained ones, or all.
 func pick(g *fsm.Group) fsm.Member {
 	if m, ok := g.Primary(); ok {
 		return m
 	}
-	for _, eligible := range []func(fsm.Member) bool{isHealthy, fsm.Member.IsUnready, fsm.Member.IsDrained, fsm.Member.IsDead} {
+	for _, eligible := range []func(fsm.Member) bool{passesChecks, fsm.Member.IsStandby, fsm.Member.IsUnready, fsm.Member.IsDrained, fsm.Member.IsDead} {
 		total := totalWeight(g.Members, eligible)
 		if total == 0 {
 			continue
@@ -321,7 +325,7 @@ func (s *Server) groups(ctx context.Context, args []any) (any, error) {
 		}
 		alive := 0
 		for _, m := range g.Members {
-			if m.Health == fsm.Alive {
+			if m.IsHealthy() {
 				alive++
 			}
 		}

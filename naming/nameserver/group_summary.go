@@ -22,7 +22,7 @@ func summarize(g *fsm.Group) groupSummary {
 	rule := standbysOf(g)
 	// The digest includes the standby rule.  A change of the rule may affect any member, so it must
 	// invalidate the clients' lists.
-	digest := digestOf(fmt.Append(nil, rule.hasPrimary, rule.anyAlive, rule.anyInService))
+	digest := digestOf(fmt.Append(nil, rule.hasPrimary, rule.anyAlive, rule.anyInService, rule.isHandover))
 	for i := range g.Members {
 		digest += memberDigest(&g.Members[i])
 	}

@@ -58,7 +58,7 @@ ends it.  In primary mode, the members that still respond get the saved state to
 			var ended bool
 			err = call(e, cmd, "end", &ended, params...)
 			if err == nil && !ended {
-				err = unknownObject(name)
+				err = cmp.Or(refuseGoObject(e, cmd, name), unknownObject(name))
 			}
 			if err != nil {
 				if file != "" { // the object may have ended all the same

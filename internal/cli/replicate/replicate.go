@@ -3,6 +3,7 @@
 package replicate
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -40,7 +41,7 @@ func Command(e *env.Env) *cobra.Command {
 		Use:   "replicate NAME [URI...]",
 		Short: "Manage replicated objects, or combine stock Pyro5 servers into one",
 		Long: `The subcommands inspect, export and remove replicated objects, whether they are served by pc.serve or by stock Pyro5 servers.  See
-docs/replicated-operations.md.
+docs/replicated-operations.md.  list and status also show replicated Go objects, with their builds.
 
 With a NAME, replicate combines several servers of the same class into one object, which clients call as PYRONAME:NAME.  The object is
 available as long as one member is alive, and a member that comes back gets the latest state.  The servers and the clients are ordinary Pyro5
@@ -73,6 +74,9 @@ members are in sync.  To change the members later, run replicate again with the 
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := refuseGoObject(e, cmd, args[0]); err != nil {
+				return err
+			}
 			d.Members, d.CompareGroup = args[1:], d.Group != ""
 			if len(state) == 2 {
 				d.Get, d.Set = state[0], state[1]
@@ -100,25 +104,49 @@ members are in sync.  To change the members later, run replicate again with the 
 		Short:   "Show the status of a replicated object and its members",
 		Example: "  pyro-cluster replicate status bank",
 		Args:    env.Exactly("NAME"),
-		RunE:    func(cmd *cobra.Command, args []string) error { return printStatus(e, cmd, "status", args[0]) },
+		RunE: func(cmd *cobra.Command, args []string) error {
+			err := printStatus(e, cmd, "status", args[0])
+			if refusal, ok := errors.AsType[*goObjectError](err); ok {
+				return printGoStatus(e, cmd, &refusal.object)
+			}
+			return err
+		},
 	}, &cobra.Command{
 		Use:     "list",
 		Short:   "List the replicated objects",
 		Example: "  pyro-cluster replicate list",
 		Args:    env.Exactly(),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			var names []string
-			if err := call(e, cmd, "list", &names); err != nil {
-				return err
-			}
-			return e.Print(cmd.OutOrStdout(), names, func(w io.Writer) {
-				for _, name := range names {
-					escape.Fprintln(w, name)
-				}
-			})
-		},
+		RunE:    func(cmd *cobra.Command, _ []string) error { return printList(e, cmd) },
 	}, newEnd(e), newState(e), newLoad(e), newSave(e), newSkip(e), newRewrite(e), newResume(e))
 	return cmd
+}
+
+// printList prints the names of all replicated objects.  The text has a summary of each Go object.
+func printList(e *env.Env, cmd *cobra.Command) error {
+	var names []string
+	if err := call(e, cmd, "list", &names); err != nil {
+		return err
+	}
+	objects, err := goObjects(e, cmd, "")
+	if err != nil {
+		return err
+	}
+	summaries := map[string]string{}
+	for _, o := range objects {
+		names = append(names, o.Object)
+		summaries[o.Object] = summarize(&o)
+	}
+	slices.Sort(names)
+	names = slices.Compact(names)
+	return e.Print(cmd.OutOrStdout(), names, func(w io.Writer) {
+		for _, name := range names {
+			if summary, isGo := summaries[name]; isGo {
+				env.Row(w, name, summary)
+			} else {
+				escape.Fprintln(w, name)
+			}
+		}
+	})
 }
 
 // defaultMode returns primary mode for a new object, and for an existing one the empty mode, which keeps
@@ -139,20 +167,29 @@ func defaultMode(e *env.Env, cmd *cobra.Command, name string) (conductor.Mode, e
 var contracts = map[string]expose.Contract{
 	"define": expose.Idempotent, "status": expose.ReadOnly, "list": expose.ReadOnly, "end": expose.Idempotent,
 	"suspend": expose.Idempotent, "resume": expose.Idempotent, "state": expose.Idempotent, "save": expose.Idempotent, "leave": expose.Idempotent,
-	"read_part": expose.ReadOnly, "rewrite": expose.Idempotent,
+	"read_part": expose.ReadOnly, "rewrite": expose.Idempotent, "go_objects": expose.ReadOnly,
 }
 
 // call calls a method of any node.
 func call(e *env.Env, cmd *cobra.Command, method string, out any, args ...any) error {
-	return e.WithNodeProxy(cmd, func(ctx context.Context, proxy core.ProxyOptions) error {
+	err := e.WithNodeProxy(cmd, func(ctx context.Context, proxy core.ProxyOptions) error {
 		return callNodes(ctx, e.Nodes, proxy, method, out, args...)
 	})
+	if errors.Is(err, errUnknownObject) {
+		return cmp.Or(refuseGoObject(e, cmd, fmt.Sprint(args[0])), err)
+	}
+	return err
 }
 
 func callNodes(ctx context.Context, nodes []string, proxy core.ProxyOptions, method string, out any, args ...any) error {
+	return callService(ctx, conductor.ObjectID, nodes, proxy, method, out, args...)
+}
+
+// callService calls a method of the object with that id, at any of the nodes.
+func callService(ctx context.Context, id string, nodes []string, proxy core.ProxyOptions, method string, out any, args ...any) error {
 	uris := make([]python.URI, len(nodes))
 	for i, node := range nodes {
-		uri, err := python.ParseURI("PYRONAME:" + conductor.ObjectID + "@" + node) // the form with a default port
+		uri, err := python.ParseURI("PYRONAME:" + id + "@" + node) // the form with a default port
 		if err != nil {
 			return env.UsageError(fmt.Errorf("node %q: %w", node, err), "name the nodes as host:port,host:port")
 		}
@@ -160,13 +197,13 @@ func callNodes(ctx context.Context, nodes []string, proxy core.ProxyOptions, met
 		uris[i] = uri
 	}
 	options := failover.Options{Contracts: contracts, CallTimeout: -1, NoHedging: true, Proxy: proxy}
-	if method != "status" && method != "list" { // the other methods wait for members
+	if method != "status" && method != "list" && method != "go_objects" { // the other methods wait for members
 		options.AttemptTimeout = conductor.BeginTimeout + time.Second
 		if end, ok := ctx.Deadline(); ok {
 			options.AttemptTimeout = time.Until(end)
 		}
 	}
-	replicator := failover.New(conductor.ObjectID, failover.Static(uris...), options)
+	replicator := failover.New(id, failover.Static(uris...), options)
 	defer replicator.Close()
 	err := replicator.Call(ctx, method, out, args...)
 	if errors.Is(err, python.NamingError) {

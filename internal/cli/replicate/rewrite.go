@@ -97,7 +97,7 @@ func rewriteStep(e *env.Env, cmd *cobra.Command, name string) (p conductor.Rewri
 		return p, env.Fail(env.ExitUnreachable, errors.New("the nodes that answer are too old to rewrite entries"), "upgrade at least one node to 0.11 or later, and name it in --ns")
 	case errors.Is(err, errUnknownObject):
 		return p, env.Fail(env.ExitNotFound, fmt.Errorf("%s is no replicated Python object", name),
-			`only objects of pc.serve have tables, and a Go object needs no rewrite: see "pyro-cluster replicate list"`)
+			`only objects of pc.serve have tables: see "pyro-cluster replicate list"`)
 	case errors.Is(err, python.ValueError):
 		return p, env.Fail(env.ExitFailed, env.RootCause(err), "")
 	}

@@ -231,7 +231,7 @@ func planLeave(n Node, group, id string) (*plan, error) {
 	m := &g.Members[i]
 	answering := 0
 	for _, other := range g.Members {
-		if other.ID != id && other.Health == fsm.Alive {
+		if other.ID != id && other.IsHealthy() {
 			answering++
 		}
 	}

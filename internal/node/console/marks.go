@@ -105,7 +105,7 @@ func (m *marks) follow(v *fsm.View, after uint64) uint64 {
 	}
 	counts, order := map[verdict]int{}, []verdict(nil)
 	for i := range changes {
-		if c := &changes[i]; c.Kind == fsm.ChangeMemberHealth {
+		if c := &changes[i]; c.Kind == fsm.ChangeMemberHealth && !concernsStandby(c) {
 			of := verdict{c.Name, c.Member.Health}
 			counts[of]++
 			if counts[of] == 1 {
@@ -126,4 +126,10 @@ func (m *marks) follow(v *fsm.View, after uint64) uint64 {
 		m.add(Mark{Time: time.Now(), Bad: true, Text: fmt.Sprintf("Members of %d more groups changed their state", more)})
 	}
 	return v.Revision()
+}
+
+// concernsStandby reports whether a replica has begun to wait for another build, or has taken over.
+// Neither is a failure or a recovery.
+func concernsStandby(c *fsm.Change) bool {
+	return c.Member.IsHealthy() && c.OldMember != nil && c.OldMember.IsHealthy() && c.Member.IsStandby() != c.OldMember.IsStandby()
 }

@@ -39,9 +39,9 @@ type namePage struct {
 	Replicas   []Replica
 	Stats      []naming.MemberStats
 	Outcomes   outcomesPart
-	ShowErrors bool // whether to show error texts, which may quote callers' data
-	GoObject   bool // the group's members are the replicas of a Go object
-	Unserved   bool // it is a replicated Go object without replicas
+	ShowErrors bool                // whether to show error texts, which may quote callers' data
+	GoObject   *diagnosis.GoObject // nil unless the group's members are the replicas of a Go object
+	Unserved   bool                // it is a replicated Go object without replicas
 	Offers     *offer
 	History    []historyRow
 	// Forgot reports that the name is older than the registry's history.
@@ -60,6 +60,8 @@ type memberRow struct {
 	Since  time.Time
 	Where  string
 	Called string // the member's id, if it differs from its URI
+	// Replica is zero unless the member is a replica of a Go object.
+	Replica diagnosis.GoReplica
 }
 
 // contractRow is the contract of one method of a group.
@@ -95,15 +97,17 @@ func (p *Page) showName(w http.ResponseWriter, r *http.Request) {
 		x.Offers = p.objects.offer(p.opts.Describe, e.URI)
 	case isGroup:
 		x.Group, x.Tags, oldest = true, g.Tags, g.Created
-		x.GoObject = isGoObject(v, name)
 		x.Stats = p.opts.Members(name)
+		if diagnosis.IsGoObject(v, name) {
+			x.GoObject = new(diagnosis.DescribeGoObject(v, name, x.Stats))
+		}
 		x.ShowErrors = p.allows(r.Context(), "register", name)
 		x.addMembers(&g)
 		if i := slices.IndexFunc(x.Members, func(m memberRow) bool { return !m.Silent }); i >= 0 {
 			x.Offers = p.objects.offer(p.opts.Describe, x.Members[i].URI)
 		}
 	case isReplicated:
-	case isGoObject(v, name):
+	case diagnosis.IsGoObject(v, name):
 		x.Unserved = true
 	case len(x.History) == 0:
 		p.refuse(w, r, http.StatusNotFound, "Nothing is registered as %s.", name)
@@ -135,24 +139,22 @@ func (x *namePage) IsCallable(method string) bool {
 	return x.Log == nil || (method != "pc_get_state" && method != "pc_set_state")
 }
 
-func isGoObject(v *fsm.View, name string) bool {
-	for object := range diagnosis.ReplicatedGoObjects(v) {
-		if object == name {
-			return true
-		}
-	}
-	return false
-}
-
 func (x *namePage) addMembers(g *fsm.Group) {
 	primary, standby := g.Primary()
 	x.Standby = standby
-	for _, m := range g.Members {
-		row := memberRow{Member: m, Silent: m.Health != fsm.Alive, State: "healthy", Since: time.Unix(0, m.Since), Where: where(m.URI)}
+	for place, m := range g.Members {
+		row := memberRow{Member: m, Silent: !m.IsHealthy(), State: "healthy", Since: time.Unix(0, m.Since), Where: where(m.URI)}
 		if m.ID != m.URI {
 			row.Called = m.ID
 		}
+		if x.GoObject != nil {
+			row.Replica = x.GoObject.Members[place]
+		}
 		switch i := troubled(x.Stats, m.URI); {
+		case row.Replica.Role == diagnosis.RoleBlocked:
+			row.State, row.Reason = row.Replica.Role, row.Replica.Reason
+		case m.IsStandby():
+			row.State = "healthy, standby"
 		case m.IsDrained():
 			row.State = "drained"
 		case m.IsUnready():
@@ -161,6 +163,8 @@ func (x *namePage) addMembers(g *fsm.Group) {
 			row.State = "unreachable"
 		case i >= 0:
 			row.Silent, row.State, row.Reason = true, x.Stats[i].Problem, x.Stats[i].Evidence
+		case x.GoObject != nil:
+			row.State = "healthy, " + row.Replica.Role
 		case standby && m.ID == primary.ID:
 			row.State = "healthy, active"
 		case standby:

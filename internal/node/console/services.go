@@ -66,6 +66,8 @@ func (s service) Health() health {
 // verdicts maps each condition on a service as a whole to the health that it implies.
 var verdicts = map[string]health{
 	diagnosis.GroupMissing:      {"down", "bad"},
+	diagnosis.ReplicasDown:      {"down", "bad"},
+	diagnosis.ReplicasDisagree:  {"inconsistent", "warn"},
 	diagnosis.ServiceCrashing:   {"crashing", "bad"},
 	diagnosis.ServiceHung:       {"hung", "bad"},
 	diagnosis.ReplicatedStalled: {"hung", "bad"},
@@ -181,7 +183,7 @@ func groupService(g *fsm.Group, stats []naming.MemberStats) service {
 	for _, m := range g.Members {
 		if i := troubled(stats, m.URI); i >= 0 && m.Health == fsm.Alive {
 			s.Reason = where(m.URI) + " is " + stats[i].Problem
-		} else if m.Health == fsm.Alive {
+		} else if m.IsHealthy() {
 			s.Healthy++
 		} else if s.Reason == "" && m.IsDrained() {
 			s.Reason = cmp.Or(where(m.URI), m.ID) + " is drained"

@@ -177,7 +177,7 @@ func replicatedOnly(v *fsm.View, prefix string) iter.Seq[string] {
 func groupItem(g *fsm.Group) item {
 	x := item{Name: g.Name, Members: len(g.Members)}
 	for i := range g.Members {
-		if g.Members[i].Health == fsm.Alive {
+		if g.Members[i].IsHealthy() {
 			x.Alive++
 		}
 	}

@@ -64,7 +64,7 @@ func countNames(v *fsm.View, allowed func(name string) bool) registry {
 		}
 		alive := 0
 		for i := range g.Members {
-			if g.Members[i].Health == fsm.Alive {
+			if g.Members[i].IsHealthy() {
 				alive++
 			}
 		}

@@ -34,6 +34,8 @@ const (
 	MemberUnchecked     = "member_unchecked"
 	MemberDrained       = "member_drained"
 	ReplicasDown        = "replicas_down"
+	ReplicasDisagree    = "replicas_disagree"
+	StandbyWaiting      = "standby_waiting"
 	ReplicatedDown      = "replicated_down"
 	ReplicatedStalled   = "replicated_stalled"
 	ReplicatedError     = "replicated_error"
@@ -100,6 +102,7 @@ var Kinds = []Kind{
 	{ServiceOverloaded, "PyroServiceOverloaded"},
 	{ReplicatedError, "PyroReplicatedObjectStuck"},
 	{EventsWaiting, "PyroReplicatedObjectStuck"},
+	{ReplicasDisagree, "PyroReplicasDisagree"},
 	{TablesNearLimit, "PyroReplicatedStateLarge"},
 	{MemberUnchecked, "PyroMembersUnchecked"},
 	{MemberUnready, "PyroMembersSuspect"},
@@ -121,6 +124,7 @@ var Kinds = []Kind{
 	{LoopbackMember, "PyroMembersSuspect"},
 	{MemberDrained, "PyroMembersSuspect"},
 	{StateLarge, "PyroReplicatedStateLarge"},
+	{StandbyWaiting, ""},
 	{ReplicatedNote, ""},
 	{ACLFileDiffers, ""},
 	{OtherBackups, ""},

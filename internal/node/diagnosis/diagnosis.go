@@ -265,7 +265,8 @@ func (s *Status) witnesses(r *Node, rows []Node) (titles []string) {
 func (s *Status) AddGroups(groups map[string]naming.GroupHealth) {
 	var dead []string
 	for _, name := range slices.Sorted(maps.Keys(groups)) {
-		if groups[name].Alive > 0 {
+		isExplained := slices.ContainsFunc(s.Problems, func(p Problem) bool { return p.Condition == ReplicasDown && p.Object == name })
+		if groups[name].Alive > 0 || isExplained {
 			continue
 		}
 		cause := cmp.Or(s.find(ServiceCrashing, name), s.find(MemberCertificateExpired, name))

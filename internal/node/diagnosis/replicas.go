@@ -5,6 +5,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/topic"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/topicrules"
 )
 
@@ -18,16 +19,28 @@ func (r ReplicaTopics) HaveLostState(v *fsm.View) bool {
 	return log.Last > 0 && log.First > log.Last && snapshots.First > snapshots.Last
 }
 
+func topicsOf(object string) ReplicaTopics {
+	log := topic.Fold(topicrules.ObjectTopic(object))
+	return ReplicaTopics{log, log + topicrules.SnapshotsSuffix}
+}
+
+// exist reports whether replicas have created both topics.
+func (r ReplicaTopics) exist(v *fsm.View) bool {
+	log, _ := v.Topic(r.Log)
+	_, hasSnapshots := v.Topic(r.Snapshots)
+	return hasSnapshots && log.Settings == events.ObjectLog
+}
+
+// IsGoObject reports whether a name is that of a replicated Go object.
+func IsGoObject(v *fsm.View, name string) bool { return topicsOf(name).exist(v) }
+
 // ReplicatedGoObjects yields the names of the replicated Go objects.  It finds them by their
 // topics, because their group is deleted with its last member.
 func ReplicatedGoObjects(v *fsm.View) iter.Seq2[string, ReplicaTopics] {
-	const snapshots = topicrules.SnapshotsSuffix
 	return func(yield func(string, ReplicaTopics) bool) {
 		for t := range v.Topics(topicrules.ObjectPrefix) {
-			if _, isLog := v.Topic(t.Name + snapshots); !isLog || t.Settings != events.ObjectLog {
-				continue
-			}
-			if !yield(topicrules.ObjectOfTopic(t.Name), ReplicaTopics{t.Name, t.Name + snapshots}) {
+			topics := ReplicaTopics{t.Name, t.Name + topicrules.SnapshotsSuffix}
+			if topics.exist(v) && !yield(topicrules.ObjectOfTopic(t.Name), topics) {
 				return
 			}
 		}

@@ -54,8 +54,12 @@ func (c *checker) check(ctx context.Context) []naming.Condition {
 		c.checkGroups(v)
 		c.checkUnchecked(v)
 		c.checkServices(v)
-		c.checkMembers(v)
-		c.checkReplicas(v)
+		var members []naming.MemberStats
+		if c.Members != nil {
+			members = c.Members()
+		}
+		c.checkMembers(v, members)
+		c.checkGoObjects(v, members)
 		c.checkReplicated()
 		c.checkTopics(ctx, v)
 		c.checkSubscriptions(ctx, v)

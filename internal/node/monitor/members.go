@@ -19,11 +19,8 @@ var memberKinds = map[string]string{
 }
 
 // checkMembers names the members in service whose statistics show a problem.
-func (c *checker) checkMembers(v *fsm.View) {
-	if c.Members == nil {
-		return
-	}
-	for _, m := range c.Members() {
+func (c *checker) checkMembers(v *fsm.View, stats []naming.MemberStats) {
+	for _, m := range stats {
 		g, _ := v.Group(m.Group)
 		if m.Problem != "" && slices.ContainsFunc(g.Members, func(x fsm.Member) bool { return x.URI == m.URI && x.Health == fsm.Alive }) {
 			c.report(naming.Condition{

@@ -24,6 +24,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/events/broker"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/builds"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/memberstats"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/outcomes"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/deadline"
@@ -116,6 +117,29 @@ func (n *fakeNode) goObject(topic string) {
 	n.do(fsm.Command{Kind: fsm.KindPutTopic, Name: topic, Settings: events.ObjectLog}, fsm.Command{Kind: fsm.KindPutTopic, Name: topic + ".snapshots", Settings: events.ObjectLog})
 }
 
+// goReplica is what a replica of a Go object reports.
+type goReplica struct {
+	standing            builds.Standing
+	build, disagreement string
+}
+
+// goReplicas gives a node the Go object "bank".
+func goReplicas(replicas ...goReplica) func(*fakeNode) {
+	return func(n *fakeNode) {
+		n.goObject("replica.bank")
+		var stats []naming.MemberStats
+		for i, r := range replicas {
+			uri := fmt.Sprintf("PYRO:%d@h:1", i)
+			m := fsm.Member{ID: uri, URI: uri, Problem: r.standing.String()}
+			n.do(fsm.Command{Kind: fsm.KindJoin, Name: "bank", Member: fsm.Member{ID: uri, URI: uri}},
+				fsm.Command{Kind: fsm.KindReport, Name: "bank", Member: m, Time: time.Now().UnixNano()})
+			report := memberstats.Report{Replica: memberstats.Replica{Build: r.build, Disagreement: r.disagreement}}
+			stats = append(stats, naming.MemberStats{Group: "bank", URI: uri, Total: report})
+		}
+		n.opts.Members = func() []naming.MemberStats { return stats }
+	}
+}
+
 func (n *fakeNode) pendingEvent() {
 	n.do(fsm.Command{Kind: fsm.KindPutTopic, Name: "orders"},
 		fsm.Command{Kind: fsm.KindPutCursor, Name: "orders", Cursor: &fsm.Cursor{Name: "billing", Next: 1}},
@@ -158,6 +182,10 @@ func TestConditions(t *testing.T) {
 	lagging := conductor.MemberStatus{URI: "PYRO:bank@h:1", Lagging: true, Behind: 900}
 	loading := conductor.MemberStatus{URI: "PYRO:bank@h:1", Loading: true}
 	refusing := conductor.MemberStatus{Trouble: "pc_set_state: ValueError: cannot load the state as Bank: no class Account"}
+	serving, disagreeing := goReplica{build: "v1"}, goReplica{build: "v1", disagreement: "at offset 7"}
+	standby := goReplica{standing: builds.Standing{Build: "v2", Since: 3}}
+	lossy := goReplica{standing: builds.Standing{Build: "v2", Obstacle: "set PCLUSTER_ACCEPT_LOSS=bank:Owner"}}
+	behindTail := goReplica{standing: builds.Standing{Build: "v2", Obstacle: builds.Tail{Build: "v1", Last: 42}.Obstacle()}}
 	expired := func(flag string) func(*fakeNode) {
 		return func(n *fakeNode) {
 			n.opts.Certificates = func() []nodemetrics.Certificate { return []nodemetrics.Certificate{{Flag: flag}} }
@@ -351,6 +379,13 @@ func TestConditions(t *testing.T) {
 		"on a follower":               {func(n *fakeNode) { n.deadGroup("bank"); n.stats.State = "follower" }, "", 0, ""},
 		"no Go replica":               {func(n *fakeNode) { n.goObject("replica.^bank") }, diagnosis.ReplicasDown, restartGrace, "serves Bank"},
 		"a Go replica":                {func(n *fakeNode) { n.goObject("replica.^bank"); n.join("Bank") }, "", 0, ""},
+		"a rollout":                   {goReplicas(serving, standby), diagnosis.StandbyWaiting, standbyGrace, "build v1 (PYRO:0@h:1) hold up the standbys of build v2 (PYRO:1@h:1)"},
+		"a handover that hangs":       {goReplicas(standby, standby), diagnosis.ReplicasDown, handoverGrace, "the standbys of build v2 (PYRO:0@h:1, PYRO:1@h:1) have not"},
+		"a blocked build":             {goReplicas(serving, lossy), diagnosis.MemberUnready, 0, "build v2 is blocked: set PCLUSTER_ACCEPT_LOSS=bank:Owner"},
+		"only a blocked build":        {goReplicas(lossy), diagnosis.ReplicasDown, 0, "bank:OwnerRun the previous build"},
+		"a tail, and the old build":   {goReplicas(behindTail, behindTail), diagnosis.ReplicasDown, 0, "Run the previous build, v1, once, and stop it gracefully"},
+		"a tail, and the variable":    {goReplicas(behindTail), diagnosis.ReplicasDown, 0, "PCLUSTER_ACCEPT_REPLAY=bank:42, which"},
+		"replicas disagree":           {goReplicas(serving, disagreeing), diagnosis.ReplicasDisagree, 0, "not deterministic.  PYRO:1@h:1 reports: at offset 7"},
 		"dead members":                {func(n *fakeNode) { n.bank("", 0, dead, dead) }, diagnosis.ReplicatedDown, resyncGrace, "bank has no member in sync, so its calls fail: connection refused"},
 		"a version refuses the state": {func(n *fakeNode) { n.bank("", 0, refusing, inSync) }, diagnosis.MemberUnready, unreadyGrace, "no class Account"},
 		"the last standby lags":       {func(n *fakeNode) { n.bank("", 0, dead, lagging) }, diagnosis.ReplicatedDown, resyncGrace, "Wait for PYRO:bank@h:1"},

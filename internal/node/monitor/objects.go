@@ -20,7 +20,6 @@ const (
 	errorGrace   = 5 * time.Second  // a save that has failed is retried each second
 	unreadyGrace = 10 * time.Second // a member may be unready while it starts
 	callGrace    = time.Minute      // one slow call may block all others
-	restartGrace = time.Minute      // a Go replica replays its log before it joins its group
 )
 
 // checkGroups finds object groups without a live member, and warns of a common cause: Pyro's daemons
@@ -38,20 +37,23 @@ func (c *checker) checkGroups(v *fsm.View) {
 				Do:   "Set PYRO_HOST to the name or address of its machine, or pass it to Daemon(host=...); in Go, listen there or set Advertise",
 			})
 		}
-		if !slices.ContainsFunc(g.Members, func(m fsm.Member) bool { return m.Health == fsm.Alive }) {
+		if slices.ContainsFunc(g.Members, fsm.Member.IsHealthy) {
+			c.checkUnready(v, &g)
+		} else if !slices.ContainsFunc(g.Members, func(m fsm.Member) bool { return isWaitingReplica(v, g.Name, m) }) {
 			c.report(naming.Condition{
 				Kind: diagnosis.GroupDown, Object: g.Name, What: "No healthy member in " + g.Name,
 				Do: diagnosis.GroupDownAdvice,
 			})
-		} else {
-			c.checkUnready(&g)
 		}
 	}
 }
 
 // checkUnready finds the members whose health check fails, in a group that has a healthy one.
-func (c *checker) checkUnready(g *fsm.Group) {
+func (c *checker) checkUnready(v *fsm.View, g *fsm.Group) {
 	for _, m := range g.Members {
+		if isWaitingReplica(v, g.Name, m) {
+			continue
+		}
 		// Since is replicated, so a new leader does not start the grace period again.
 		if m.IsUnready() && !m.IsDrained() && time.Since(time.Unix(0, m.Since)) >= unreadyGrace {
 			c.report(naming.Condition{
@@ -97,24 +99,6 @@ func isLocal(address string) bool {
 	host, _, _ := net.SplitHostPort(address) // empty if it is no such address
 	ip := net.ParseIP(host)
 	return ip.IsLoopback() || ip.IsUnspecified() || strings.EqualFold(host, "localhost")
-}
-
-// checkReplicas finds replicated Go objects that have a log and no replica.  Their group ends with
-// its last member, so checkGroups does not see them.
-func (c *checker) checkReplicas(v *fsm.View) {
-	for object, topics := range diagnosis.ReplicatedGoObjects(v) {
-		if topics.HaveLostState(v) {
-			c.report(naming.Condition{
-				Kind: diagnosis.ReplicasDown, Object: object, What: fmt.Sprintf("No replica can serve %s, since the cluster was restored from a backup that lacks its state", object),
-				Do: fmt.Sprintf(`Restore a backup that has the state.  To start it empty, remove the topics %s and %s with "pyro-cluster events remove"`, display.ShellWord(topics.Log), display.ShellWord(topics.Snapshots)),
-			})
-		} else if _, served := v.Group(object); !served {
-			c.reportAfter(restartGrace, 0, naming.Condition{
-				Kind: diagnosis.ReplicasDown, Object: object, What: fmt.Sprintf("No replica serves %s, whose state the cluster keeps", object),
-				Do: fmt.Sprintf(`Start one, or read its log.  To delete the object and its state, remove the topics %s and %s with "pyro-cluster events remove"`, display.ShellWord(topics.Log), display.ShellWord(topics.Snapshots)),
-			})
-		}
-	}
 }
 
 func mebibytes(n int) float64 { return float64(n) / (1 << 20) }

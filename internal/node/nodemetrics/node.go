@@ -136,7 +136,7 @@ var (
 	changes   = desc("pyro_registry_changes_total", "Changes of the registry that this node has applied: its revision.")
 	entries   = desc("pyro_registry_entries", "Names with an object, object groups not counted.")
 	groups    = desc("pyro_registry_groups", "Object groups.")
-	health    = desc("pyro_registry_members", "Members of object groups, by the result of the leader's health checks.", "health")
+	health    = desc("pyro_registry_members", "Members of object groups, by the result of the leader's health checks. A standby of another build counts as alive.", "health")
 )
 
 func desc(name, help string, labels ...string) *prometheus.Desc {
@@ -210,7 +210,7 @@ func collectRegistry(v *fsm.View, c chan<- prometheus.Metric) {
 	for g := range v.Groups("") {
 		count++
 		for _, m := range g.Members {
-			if m.Health == fsm.Alive {
+			if m.IsHealthy() {
 				alive++
 			} else {
 				suspect++

@@ -336,6 +336,13 @@ groups:
           summary: "the replicated object {{ $labels.object }} is stuck ({{ $labels.condition }})"
           description: 'A call hangs on all members, the state cannot be saved, or events wait for their topic. "pyro-cluster replicate status OBJECT" says why.'
 
+      - alert: PyroReplicasDisagree
+        expr: max by (job, cluster, namespace, pyro_cluster, object) (pyro_problems{job="pyro-cluster", condition="replicas_disagree"}) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "the replicas of the Go object {{ $labels.object }} give different answers"
+          description: 'One of its methods is not deterministic. Deploy a fix; "pyro-cluster replicate status OBJECT" shows the replicas.'
+
       - alert: PyroReplicatedStateLarge
         expr: max by (job, cluster, namespace, pyro_cluster, condition, object) (pyro_problems{job="pyro-cluster", condition=~"state_large|tables_near_limit"}) > 0
         for: 5m

@@ -40,6 +40,8 @@ type Report struct {
 
 	Error    string  `pyro:"error" json:"latest_error"`
 	ErrorAge float64 `pyro:"error_age" json:"latest_error_age_seconds"`
+
+	Replica Replica `pyro:"replica" json:"replica,omitzero"` // zero unless the member is a replica of a Go object
 }
 
 // Message is a report as it travels to a node, with the classes of the errors since the last one.

@@ -64,6 +64,7 @@ func (t *Table) Put(group, uri string, r *Report) (Growth, error) {
 		}
 	}
 	r.Error = clip(r.Error)
+	r.Replica = Replica{Build: clip(r.Replica.Build), Mode: clip(r.Replica.Mode), Disagreement: clip(r.Replica.Disagreement)}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	h, now := t.members[key{group, uri}], countsOf(r)
@@ -96,6 +97,17 @@ func (t *Table) Put(group, uri string, r *Report) (Growth, error) {
 	t.pasts[group].total = t.pasts[group].total.plus(growth)
 	t.pasts[group].reported = time.Now()
 	return Growth{growth.update(), isNew && r.Uptime > window}, nil
+}
+
+// Excuse keeps a member's calls so far from counting against it.  It is for a replica that waits to
+// take over, and so refuses calls on purpose.
+func (t *Table) Excuse(group, uri string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if h := t.members[key{group, uri}]; h != nil {
+		now := countsOf(&h.latest)
+		*h = history{latest: h.latest, received: h.received, samples: []counts{now}, answered: now}
+	}
 }
 
 // record notes what has happened since the latest report.
