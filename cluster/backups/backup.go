@@ -19,6 +19,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster"
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/segments"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/versions"
 )
@@ -258,6 +259,24 @@ func checkParts(f io.ReaderAt, size int64, checksum func() ([]byte, error)) (c c
 // are empty.  The error is [ErrUnusable] or one of reading.
 func Read(path string) (*Backup, error) {
 	return open(path, func(*Backup, io.Reader) error { return nil })
+}
+
+// Scanner receives some of the events of a backup.
+type Scanner interface {
+	// Topics returns the set of the topics whose events it wants.
+	Topics(*fsm.View) map[string]bool
+	// Event is called with each of these events, in the order of topics and offsets.
+	Event(topic string, e *fsm.Event)
+}
+
+// Scan is like [Read], and also passes events to a scanner.
+func Scan(path string, s Scanner) (*Backup, error) {
+	return open(path, func(b *Backup, events io.Reader) error {
+		if events == nil {
+			return nil
+		}
+		return segments.Scan(events, b.View, s.Topics(b.View), s.Event)
+	})
 }
 
 // Restore makes dir the data directory of the first node of a new cluster, see [cluster.Restore].

@@ -153,24 +153,11 @@ func (r *recordReader) records(ctx context.Context, topic string) topicrules.Rec
 				}
 				for i := range events {
 					next = events[i].Number + 1
-					if record, ok := recordOf(topic, &events[i]); ok && !yield(events[i].Number, record) {
+					if record, ok := topicrules.RecordOf(events[i].Key, events[i].Data); ok && !yield(events[i].Number, record) {
 						return
 					}
 				}
 			}
 		}
 	}
-}
-
-// recordOf returns the content of an event, if a replica has written it.
-func recordOf(topic string, e *fsm.Event) (record []byte, ok bool) {
-	if e.Key != topicrules.ReplicaEventKey || len(e.Data) == 0 {
-		return nil, false
-	}
-	stored := storedEvent(topic, e)
-	message, err := stored.Message()
-	if err == nil {
-		err = python.Convert(&record, message)
-	}
-	return record, err == nil
 }

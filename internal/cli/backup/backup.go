@@ -131,7 +131,8 @@ type backupRow struct {
 	Topics    []backupTopic        `json:"topics"`
 	Lost      []cluster.LostEvents `json:"lost"`
 	// WithoutState names the replicated objects whose state the backup lacks.
-	WithoutState []string `json:"without_state"`
+	WithoutState []string  `json:"without_state"`
+	Tails        []tailRow `json:"calls_without_snapshot"`
 }
 
 // backupTopic is a durable topic in a backup.
@@ -163,18 +164,23 @@ func newInspect(e *env.Env) *cobra.Command {
 		Long: `inspect checks whether a backup can be restored, by reading all of it as "pyro-cluster restore" does.  The exit code is 6 if the backup is
 damaged.  If FILE is "-", the command reads standard input.  If FILE is a directory, it reads the newest scheduled backup there.
 
-REVISION is the number of changes since the cluster was created.  The second table lists the durable topics, with their first and last offsets.`,
+REVISION is the number of changes since the cluster was created.  The second table lists the durable topics, with their first and last offsets.
+For a replicated Go object in active mode, it names the build that has to run first after a restore.`,
 		Example: "  pyro-cluster backup inspect pyro.backup\n  pyro-cluster backup inspect pyro.backup -o json",
 		Args:    env.Exactly("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			b, err := readBackup(cmd, args[0])
-			if err != nil {
+			var b *backups.Backup
+			heads := recordHeads{}
+			if err := withBackupFile(cmd, args[0], func(file string) (err error) {
+				b, err = backups.Scan(file, heads)
+				return env.FileError(err)
+			}); err != nil {
 				return err
 			}
 			v := b.View
 			r := backupRow{
 				Cluster: v.ClusterID(), Saved: b.Saved.UTC(), Revision: v.Revision(), Nodes: len(v.Nodes()), Size: b.Size,
-				HasEvents: b.HasEvents, Topics: topicsOf(v), Lost: b.Lost, WithoutState: reportMissingStates(cmd, v),
+				HasEvents: b.HasEvents, Topics: topicsOf(v), Lost: b.Lost, WithoutState: reportMissingStates(cmd, v), Tails: heads.tails(v),
 			}
 			for range v.Entries("") {
 				r.Names++
@@ -206,6 +212,7 @@ REVISION is the number of changes since the cluster was created.  The second tab
 				if len(r.WithoutState) > 0 {
 					escape.Fprintf(w, "It lacks the state of %s.\n", strings.Join(r.WithoutState, ", "))
 				}
+				printTails(w, r.Tails)
 			})
 		},
 	}, "ns", "timeout")

@@ -5,12 +5,30 @@ import (
 	"errors"
 	"iter"
 
+	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/varint"
 )
 
 // Records yields the offsets and the content of the events that replicas have written to a topic,
 // from an offset to the end.
 type Records func(from uint64) iter.Seq2[uint64, []byte]
+
+// RecordOf returns the content of a stored event, if a replica has written it.  The event's data is the
+// id of a serializer, followed by the message.
+func RecordOf(key string, data []byte) (record []byte, ok bool) {
+	if key != ReplicaEventKey || len(data) == 0 {
+		return nil, false
+	}
+	serializer, ok := python.SerializerByID(data[0])
+	if !ok {
+		return nil, false
+	}
+	message, err := serializer.ParseValue(data[1:])
+	if err == nil {
+		err = python.Convert(&record, message)
+	}
+	return record, err == nil
+}
 
 // MayPurgeLog reports whether a replica can start without the events of the log before an offset.  In
 // active mode a snapshot must cover them, and in primary mode a whole state must follow them.
