@@ -1,6 +1,10 @@
 package fsm
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/builds"
+)
 
 func TestProblemOutlastsVerdictsAndDrains(t *testing.T) {
 	t.Parallel()
@@ -47,4 +51,28 @@ func TestProblemOutlastsVerdictsAndDrains(t *testing.T) {
 	predecessor := member().Joined
 	expect("", drain, join, resume)
 	expect("", report("late", predecessor))
+}
+
+func TestStandbyAllowsADrain(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		format  uint8
+		problem string
+		want    Code
+	}{
+		{standbyFormat, builds.Standing{Build: "v2", Since: 7}.String(), OK},
+		{standbyFormat - 1, builds.Standing{Build: "v2", Since: 7}.String(), ConditionFailed},
+		{standbyFormat, builds.Standing{Build: "v2", Obstacle: "standby v2 7"}.String(), ConditionFailed},
+		{standbyFormat, "standby database is down", ConditionFailed},
+	} {
+		s := New()
+		apply(t, s, Command{Kind: KindSetFormat, Format: tt.format},
+			Command{Kind: KindJoin, Name: "g", Member: Member{ID: "a", URI: "u"}},
+			Command{Kind: KindJoin, Name: "g", Member: Member{ID: "b", URI: "v"}})
+		g, _ := s.View().Group("g")
+		apply(t, s, Command{Kind: KindHealth, Verdicts: []Verdict{{"g", "b", g.Members[1].Joined, Suspect, UnreadyPrefix + tt.problem}}})
+		if r := apply(t, s, Command{Kind: KindDrainMember, Name: "g", Member: Member{ID: "a"}})[0]; r.Code != tt.want {
+			t.Errorf("format %d, beside %q: got %v, want %v", tt.format, tt.problem, r.Code, tt.want)
+		}
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"testing"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
@@ -98,5 +99,21 @@ func TestRegisterIsAllThatAReplicaNeeds(t *testing.T) {
 			_, err = n.addOnce(as, isPrimary)
 			wantDenied(t, "a replica under the deny rule", err)
 		})
+	}
+}
+
+func TestGoObjectsAreListedByLookup(t *testing.T) {
+	t.Parallel()
+	n := startClosedNode(t)
+	for _, topic := range []string{"replica.bank", "replica.bank.snapshots"} {
+		asAdmin := core.ProxyOptions{TLS: n.withCert, Handshake: secretOf("all")}
+		check(t, n.eventsAs(asAdmin).CreateTopic(t.Context(), topic, events.TopicOptions{Settings: events.ObjectLog}))
+	}
+	for user, want := range map[string]bool{"lookup": true, "subscribe": false, "nobody": false} {
+		var text string
+		check(t, n.proxy(naming.AdminID, n.user(user)).Call(t.Context(), "go_objects", &text, ""))
+		if strings.Contains(text, "bank") != want {
+			t.Errorf("user %s: got %s", user, text)
+		}
 	}
 }

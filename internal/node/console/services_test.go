@@ -11,6 +11,8 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/builds"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/memberstats"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/console"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/consoletest"
 	"github.com/pyro-cluster/pyro-cluster/naming"
@@ -157,5 +159,27 @@ func TestServicesAndLocksFollowACL(t *testing.T) {
 		if got := get(p, "/locks").Body.String(); strings.Contains(got, "lease-of-") {
 			t.Errorf("the page reveals a lease:\n%s", got)
 		}
+	})
+}
+
+func TestGoObjectShowsItsBuilds(t *testing.T) {
+	inBubble(t, func(t *testing.T, n *consoletest.Node) {
+		join := func(uri string, standing builds.Standing) {
+			n.Do(fsm.Command{Kind: fsm.KindJoin, Name: "bank", Member: fsm.Member{ID: uri, URI: uri}},
+				fsm.Command{Kind: fsm.KindReport, Name: "bank", Member: fsm.Member{ID: uri, Problem: standing.String()}})
+		}
+		n.Do(fsm.Command{Kind: fsm.KindSetFormat, Format: fsm.Format},
+			fsm.Command{Kind: fsm.KindPutTopic, Name: "replica.bank", Settings: events.ObjectLog},
+			fsm.Command{Kind: fsm.KindPutTopic, Name: "replica.bank.snapshots", Settings: events.ObjectLog})
+		join("PYRO:bank@h:1", builds.Standing{})
+		join("PYRO:bank@h:2", builds.Standing{Build: "v2"})
+		report := memberstats.Report{Replica: memberstats.Replica{Build: "v1", Disagreement: "at offset 7"}}
+		p := n.Serve(console.Options{Members: func(string) []naming.MemberStats {
+			return []naming.MemberStats{{Group: "bank", URI: "PYRO:bank@h:1", Total: report}}
+		}})
+		wantText(t, p, "/services", "bank healthy replicated (Go) 2 of 2")
+		join("PYRO:bank@h:3", builds.Standing{Build: "<b>v3</b>", Obstacle: "a field is unknown"})
+		wantText(t, p, "/name?name=bank", "Go object in active mode: 2 of 3", "h:3 blocked a field is unknown <b>v3</b>",
+			"h:1 healthy, serving It disagrees with another replica: at offset 7 v1", "h:2 healthy, standby v2")
 	})
 }

@@ -366,3 +366,21 @@ func TestVerdictNeedsMostMembers(t *testing.T) {
 		}
 	})
 }
+
+func TestExcusedRefusalsAreNoEvidence(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGroup()
+		for range 50 {
+			c := g.meters[0].Begin(time.Now(), time.Time{})
+			c.End(0, true, nil)
+		}
+		if got := g.report(t)[0]; got == "" {
+			t.Fatal("a member that refuses all calls has no problem")
+		}
+		g.Excuse("g", uris[0])
+		g.call(0, 1, time.Millisecond, nil)
+		if got, verdict := g.report(t)[0], g.Service("g", uris[:1]); got != "" || verdict.Problem != "" {
+			t.Errorf("got the problems %q and %+v, want none", got, verdict)
+		}
+	})
+}
