@@ -343,6 +343,14 @@ groups:
           summary: "the replicas of the Go object {{ $labels.object }} give different answers"
           description: 'One of its methods is not deterministic. Deploy a fix; "pyro-cluster replicate status OBJECT" shows the replicas.'
 
+      - alert: PyroStandbyWaiting
+        expr: max by (job, cluster, namespace, pyro_cluster, object) (pyro_problems{job="pyro-cluster", condition="standby_waiting"}) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "a new build of the Go object {{ $labels.object }} waits for the old replicas to stop"
+          description: 'The deployment has no effect until then. "pyro-cluster replicate status OBJECT" shows the replicas and their builds.'
+
       - alert: PyroReplicatedStateLarge
         expr: max by (job, cluster, namespace, pyro_cluster, condition, object) (pyro_problems{job="pyro-cluster", condition=~"state_large|tables_near_limit"}) > 0
         for: 5m

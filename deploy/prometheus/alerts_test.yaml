@@ -304,6 +304,18 @@ tests:
         exp_samples:
           - {labels: '{alertname="PyroReplicasDisagree", severity="critical", pyro_cluster="bad"}', value: 1}
 
+  - name: a forgotten replica holds up a new build
+    interval: 1m
+    input_series:
+      - *scraped
+      - {series: 'pyro_problems{job="pyro-cluster", pyro_cluster="bad", instance="bad1", condition="standby_waiting"}', values: 1+0x20}
+      - {series: 'pyro_problems{job="pyro-cluster", pyro_cluster="good", instance="good1", condition="standby_waiting"}', values: 0+0x20}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="PyroStandbyWaiting", severity="warning", pyro_cluster="bad"}', value: 1}
+
   - name: the tables of a replicated object fill up
     interval: 1m
     input_series:

@@ -124,7 +124,7 @@ var Kinds = []Kind{
 	{LoopbackMember, "PyroMembersSuspect"},
 	{MemberDrained, "PyroMembersSuspect"},
 	{StateLarge, "PyroReplicatedStateLarge"},
-	{StandbyWaiting, ""},
+	{StandbyWaiting, "PyroStandbyWaiting"},
 	{ReplicatedNote, ""},
 	{ACLFileDiffers, ""},
 	{OtherBackups, ""},
