@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"time"
 
@@ -115,10 +116,36 @@ func (s *standby) look(ctx context.Context) (verdict, error) {
 		s.door.mayMislead()
 	}
 	if r.othersServe() && !s.isVacant {
-		s.probe, s.freeSince = nil, time.Time{}
+		s.freeSince = time.Time{}
+		if _, hasTail := s.tail(); hasTail && s.isAlone && s.saved.newest.mark < s.since {
+			return s.insistOnSnapshot(ctx)
+		}
+		s.probe = nil
 		return s.wait(verdict{refuses: true})
 	}
 	return s.tryTakeover(ctx, r, began)
+}
+
+// insistOnSnapshot keeps asking for the snapshot that the standby did not get at its start.  It is blocked meanwhile, so that
+// a rollout does not stop replicas that cannot hand over.
+func (s *standby) insistOnSnapshot(ctx context.Context) (v verdict, err error) {
+	switch {
+	case s.probe == nil || time.Since(s.probe.sentAt) >= transferTimeout:
+		err = s.sendProbe(ctx)
+	case len(s.probe.offers) > 0:
+		donor := slices.Collect(maps.Keys(s.probe.offers))[0]
+		err = s.log.append(ctx, 0, stepEvent(stepOrder, donor))
+		clear(s.probe.offers)
+	}
+	return verdict{obstacle: "the serving replicas save no snapshot, and their logs say why"}, err
+}
+
+func (s *standby) sendProbe(ctx context.Context) error {
+	err := s.log.append(ctx, 0, stepEvent(stepRequest, s.id))
+	if err == nil {
+		s.probe = newProbe(s.last, time.Now())
+	}
+	return err
 }
 
 // prepareToServe loads the state for a claim of this build.
@@ -151,10 +178,9 @@ func (s *standby) tryTakeover(ctx context.Context, r roster, lookBegan time.Time
 	keepsServing := s.probe != nil && s.probe.hasOffer(phaseOpen) && !s.isEnding(r)
 	v := verdict{refuses: keepsServing, isOpen: s.probe == nil || len(s.probe.offers) == 0}
 	if s.probe == nil || isAnswered {
-		if err := s.log.append(ctx, 0, stepEvent(stepRequest, s.id)); err != nil {
+		if err := s.sendProbe(ctx); err != nil {
 			return verdict{}, err
 		}
-		s.probe = newProbe(s.last, time.Now())
 	}
 	return s.wait(v)
 }

@@ -309,6 +309,20 @@ func TestBuildThatCannotRestoreIsBlocked(t *testing.T) {
 	})
 }
 
+func TestStandbyIsBlockedWhileServingBuildCannotSave(t *testing.T) {
+	inDeployment(t, func(t *testing.T, f *deployment) {
+		old := f.deploy("v1", 0)
+		old.deposit(t, "unsavable", 1)
+		next := f.deploy("v2", 1)
+		next.wantRefusal(t, "save no snapshot")
+		old.member.object.Lock()
+		clear(old.bank.Accounts)
+		old.member.object.Unlock()
+		time.Sleep(2 * time.Minute)
+		next.wantRefusal(t, "standby")
+	})
+}
+
 // Whatever happens during handovers among three builds, each acknowledged deposit gives a balance that continues the one
 // before it.  A build that replayed the calls of another would change earlier balances, since their deposits differ.
 func TestFaultsDuringHandovers(t *testing.T) {
