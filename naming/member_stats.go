@@ -80,11 +80,7 @@ func (m *meters) start(ctx context.Context, ns *Client, uris map[string]python.U
 	ctx, cancel := context.WithCancel(ctx)
 	var loop sync.WaitGroup
 	loop.Go(func() {
-		pause := memberstats.Interval
-		if memberstats.ReplicaFrom(ctx).Build != "" {
-			pause = 0 // The nodes learn a replica's build from its reports.
-		}
-		for ; deadline.Sleep(ctx, pause); pause = memberstats.Interval {
+		for deadline.Sleep(ctx, memberstats.Interval) {
 			for group, uri := range uris {
 				stats := m.objects[group].TakeMessage()
 				stats.Report = memberstats.AddSerial(ctx, stats.Report)
