@@ -1,5 +1,4 @@
-"""Calls the calculator at the URI that it is given."""
-import sys
+"""Calls the calculator by its name."""
 from typing import TYPE_CHECKING
 
 from Pyro5.api import Proxy
@@ -7,7 +6,7 @@ from Pyro5.api import Proxy
 if TYPE_CHECKING:
     from calculator import Calculator
 
-calculator: "Calculator" = Proxy(sys.argv[1])
+calculator: "Calculator" = Proxy("PYRONAME:calculator")
 print("1 + 2 + 3.5 =", calculator.add(1, 2, 3.5))
 quotient, remainder = calculator.divide(17, divisor=5)
 print("17 / 5 =", quotient, "remainder", remainder)

@@ -1,4 +1,4 @@
-"""Serves a calculator in Python and prints its URI."""
+"""Serves a calculator in Python, and registers its name."""
 import datetime
 
 import Pyro5.api
@@ -30,5 +30,5 @@ class Calculator:
 
 
 daemon = Pyro5.api.Daemon()
-print("serving", daemon.register(Calculator(), "calculator"), flush=True)
+Pyro5.api.locate_ns().register("calculator", daemon.register(Calculator(), "calculator"))
 daemon.requestLoop()

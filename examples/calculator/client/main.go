@@ -1,28 +1,23 @@
-// Command client calls the calculator at the URI that it is given.
+// Command client calls the calculator by its name.
 package main
 
 import (
 	"context"
 	"fmt"
 	"log"
-	"os"
 
-	"github.com/pyro-cluster/pyro-cluster/core"
-	"github.com/pyro-cluster/pyro-cluster/core/python"
+	pc "github.com/pyro-cluster/pyro-cluster"
 	"github.com/pyro-cluster/pyro-cluster/examples/calculator"
 )
 
 func main() {
-	if len(os.Args) != 2 {
-		log.Fatal("usage: client URI")
-	}
-	uri, err := python.ParseURI(os.Args[1])
+	ctx := context.Background()
+	cluster, err := pc.Connect(ctx, pc.ConnectOptions{})
 	if err != nil {
 		log.Fatal(err)
 	}
-	proxy := core.NewProxy(uri, core.ProxyOptions{})
-	defer proxy.Close()
-	if err := use(context.Background(), calculator.NewCalculatorProxy(proxy)); err != nil {
+	defer cluster.Close()
+	if err := use(ctx, calculator.NewCalculatorProxy(cluster.Proxy("calculator"))); err != nil {
 		log.Fatal(err)
 	}
 }

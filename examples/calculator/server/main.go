@@ -1,19 +1,16 @@
-// Command server serves a calculator and prints its URI.
+// Command server serves a calculator as a member of the group "calculator".
 package main
 
 import (
 	"context"
 	"fmt"
 	"log"
-	"os/signal"
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/core"
-	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	pc "github.com/pyro-cluster/pyro-cluster"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/examples/calculator"
 )
@@ -65,18 +62,8 @@ func (m *memory) Clear(context.Context) error {
 }
 
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
-	defer stop()
-	d, err := core.Listen("localhost:0", core.DaemonOptions{})
+	err := pc.Serve(context.Background(), "calculator", calculator.CalculatorServant(&memory{}), pc.Options{})
 	if err != nil {
-		log.Fatal(err)
-	}
-	uri, err := d.Register("calculator", calculator.CalculatorServant(&memory{}), expose.Options{})
-	if err != nil {
-		log.Fatal(err)
-	}
-	fmt.Println("serving", uri)
-	if err := d.Serve(ctx); err != nil {
 		log.Fatal(err)
 	}
 }

@@ -2,11 +2,14 @@ package interop
 
 import (
 	"context"
+	"errors"
+	"net"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
@@ -14,6 +17,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/spawn"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/gen/testdata/kinds"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
+	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
 // answering implements some methods of an interface for which a skeleton was generated.
@@ -75,19 +79,31 @@ func TestGeneratedServant(t *testing.T) {
 func TestCalculator(t *testing.T) {
 	t.Parallel()
 	const examples = "../../../examples/calculator/"
-	pythonSide := func(script string, args ...string) *exec.Cmd {
+	n := startNode(t)
+	env := []string{"PYRO_NS_HOST=" + n.host, "PYRO_NS_PORT=" + n.port}
+	goSide := func(program string) *exec.Cmd {
+		cmd := exec.Command(e2e.Build(t, "examples/calculator/"+program))
+		cmd.Env = env
+		return cmd
+	}
+	pythonSide := func(script string) *exec.Cmd {
 		path, err := filepath.Abs(examples + script)
 		if err != nil {
 			t.Fatal(err)
 		}
-		return command(t, nil, append([]string{path}, args...)...)
+		return command(t, env, path)
 	}
+	ns, err := naming.NewClient([]string{net.JoinHostPort(n.host, n.port)}, naming.ClientOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer ns.Close()
 	servers := []struct {
 		name    string
 		cmd     *exec.Cmd
 		divided string // what is said of a division by zero
 	}{
-		{"Go", exec.Command(e2e.Build(t, "examples/calculator/server")), "1 / 0"},
+		{"Go", goSide("server"), "1 / 0"},
 		{"Python", pythonSide("server.py"), "division by zero"},
 	}
 	for _, server := range servers {
@@ -96,17 +112,29 @@ func TestCalculator(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { p.End(syscall.SIGKILL) })
-		uri, err := p.Line(patient(t), "serving ")
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, client := range []*exec.Cmd{exec.Command(e2e.Build(t, "examples/calculator/client"), uri), pythonSide("client.py", uri)} {
+		awaitName(t, ns, "calculator")
+		for _, client := range []*exec.Cmd{goSide("client"), pythonSide("client.py")} {
 			out, err := client.CombinedOutput()
 			got := strings.NewReplacer("ZeroDivisionError: ", "", "builtins.", "", "3.0", "3").Replace(string(out))
 			want := "1 + 2 + 3.5 = 6.5\n17 / 5 = 3 remainder 2\n1 / 0: " + server.divided + "\n17 / 5 was 3\n1 + 2 + 3.5 was 6.5\n"
 			if err != nil || got != want {
 				t.Errorf("%s server, %q: got %q, %v, want %q", server.name, client.Args, got, err, want)
 			}
+		}
+		p.End(syscall.SIGTERM) // the Go server leaves its group
+	}
+}
+
+// awaitName returns once a server has registered the name.
+func awaitName(t *testing.T, ns *naming.Client, name string) {
+	t.Helper()
+	for ctx := patient(t); ; time.Sleep(20 * time.Millisecond) {
+		_, err := ns.Lookup(ctx, name)
+		if err == nil {
+			return
+		}
+		if !errors.Is(err, naming.ErrUnknownName) {
+			t.Fatal(err)
 		}
 	}
 }
