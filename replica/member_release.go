@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 
@@ -89,7 +90,12 @@ func (m *member) saveOwnState(ctx context.Context) error {
 // releaseOrOrder releases the log if no other replica needs it, and otherwise orders a snapshot.
 func (m *member) releaseOrOrder(ctx context.Context) (isReleased bool, err error) {
 	for {
-		offers, last, err := m.requestOffers(ctx)
+		if err := m.object.RLock(ctx); err != nil {
+			return false, err
+		}
+		voters := slices.Collect(maps.Keys(m.state.votes.members))
+		m.object.RUnlock()
+		offers, last, err := m.requestOffers(ctx, voters)
 		if err != nil {
 			return false, err
 		}

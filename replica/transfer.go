@@ -70,7 +70,7 @@ func (m *member) freshSnapshot(ctx context.Context) error {
 // the log.
 func (m *member) requestSnapshot(ctx context.Context) error {
 	for {
-		offers, last, err := m.requestOffers(ctx)
+		offers, last, err := m.requestOffers(ctx, nil)
 		if err == nil {
 			err = m.orderSnapshot(ctx, oldest(offers), last)
 		}
@@ -81,15 +81,15 @@ func (m *member) requestSnapshot(ctx context.Context) error {
 }
 
 // requestOffers returns the offers of the serving replicas, of which there is at least one, and the end of the log
-// before the request.
-func (m *member) requestOffers(ctx context.Context) (offers []offer, last uint64, err error) {
+// before the request.  If the expected replicas are known, it waits for no others.
+func (m *member) requestOffers(ctx context.Context, expected []memberID) (offers []offer, last uint64, err error) {
 	if _, last, err = m.log.bounds(ctx); err != nil {
 		return nil, 0, err
 	}
 	if err := m.log.append(ctx, 0, stepEvent(stepRequest, m.id)); err != nil {
 		return nil, 0, err
 	}
-	if offers = m.collectOffers(ctx, last+1); len(offers) == 0 {
+	if offers = m.collectOffers(ctx, last+1, expected); len(offers) == 0 {
 		return nil, 0, cmp.Or(context.Cause(ctx), errNoOffer)
 	}
 	return offers, last, nil
@@ -163,7 +163,7 @@ func (m *member) causeOf(ctx context.Context, err error) error {
 }
 
 // collectOffers returns the last offer of each replica that answers in time.
-func (m *member) collectOffers(ctx context.Context, from uint64) []offer {
+func (m *member) collectOffers(ctx context.Context, from uint64, expected []memberID) []offer {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	timeout := time.AfterFunc(firstOfferTimeout, cancel)
@@ -178,7 +178,8 @@ func (m *member) collectOffers(ctx context.Context, from uint64) []offer {
 			timeout.Reset(moreOffersTimeout)
 		}
 		offers[o.member] = o
-		return true
+		isMissing := func(id memberID) bool { return offers[id].member != id }
+		return expected == nil || slices.ContainsFunc(expected, isMissing)
 	})
 	return slices.Collect(maps.Values(offers))
 }
