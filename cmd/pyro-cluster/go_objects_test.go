@@ -116,7 +116,7 @@ func TestCommandsFollowAGoDeployment(t *testing.T) {
 	if got := s.inspectBackup(); !strings.Contains(got, "that build v1 ran up to offset") || !strings.Contains(got, builds.AcceptReplay+"=Dice:") {
 		t.Errorf("a backup with a tail: got %s", got)
 	}
-	for _, command := range []string{"end", "end --force", "state", "save", "skip", "rewrite", "resume", "--mode active"} {
+	for _, command := range []string{"end", "end --force", "state", "save", "skip", "rewrite", "--mode active"} {
 		r := s.cli(slices.Concat([]string{"replicate"}, strings.Fields(command), []string{"Dice"})...)
 		if r.code == env.ExitOK || !strings.Contains(r.stderr, "Dice is a replicated Go object") {
 			t.Errorf("replicate %s: got %+v", command, r)

@@ -51,7 +51,6 @@ var goAdvice = map[string]string{
 	"save":    "its replicas save the state by themselves",
 	"rewrite": "its replicas save the whole state in the format of their build",
 	"skip":    "restart the replica whose call hangs",
-	"resume":  "it is never suspended, so start one of its replicas",
 }
 
 // refuseGoObject returns an error if a name is that of a replicated Go object.
@@ -76,6 +75,14 @@ func summarize(o *diagnosis.GoObject) string {
 		}
 	}
 	return text
+}
+
+// orGoStatus prints the status of a Go object if err says that the name is one.  It returns other errors as they are.
+func orGoStatus(e *env.Env, cmd *cobra.Command, err error) error {
+	if refusal, ok := errors.AsType[*goObjectError](err); ok {
+		return printGoStatus(e, cmd, &refusal.object)
+	}
+	return err
 }
 
 func printGoStatus(e *env.Env, cmd *cobra.Command, o *diagnosis.GoObject) error {

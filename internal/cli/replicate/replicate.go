@@ -105,11 +105,7 @@ members are in sync.  To change the members later, run replicate again with the 
 		Example: "  pyro-cluster replicate status bank",
 		Args:    env.Exactly("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			err := printStatus(e, cmd, "status", args[0])
-			if refusal, ok := errors.AsType[*goObjectError](err); ok {
-				return printGoStatus(e, cmd, &refusal.object)
-			}
-			return err
+			return orGoStatus(e, cmd, printStatus(e, cmd, "status", args[0]))
 		},
 	}, &cobra.Command{
 		Use:     "list",

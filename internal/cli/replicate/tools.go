@@ -223,7 +223,8 @@ started, you need --allow-empty.`,
 		Example: "  pyro-cluster replicate resume bank",
 		Args:    env.Exactly("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return printStatus(e, cmd, "resume", args[0], allowEmpty)
+			// A Go object is never suspended, so a script can resume all that "replicate list" names.
+			return orGoStatus(e, cmd, printStatus(e, cmd, "resume", args[0], allowEmpty))
 		},
 	}
 	cmd.Flags().BoolVar(&allowEmpty, "allow-empty", false, "start from the object that was passed to pc.serve, if neither the backup nor a server has the state")
