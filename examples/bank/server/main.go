@@ -4,14 +4,12 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"log"
 	"maps"
 	"slices"
 
 	pc "github.com/pyro-cluster/pyro-cluster"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/replica"
 )
 
 // Bank is an ordinary Go type without locks: its calls run one after the other.  The cluster stores its fields.
@@ -47,13 +45,8 @@ func (b *Bank) Total() (sum int) {
 func (b *Bank) Names() []string { return slices.Sorted(maps.Keys(b.Accounts)) }
 
 func main() {
-	err := pc.Serve(context.Background(), "bank", &Bank{Accounts: map[string]int{}}, pc.Options{
-		Replicated: true,
-		ReadOnly:   []string{"total", "names"},
-		Adjust: func(o *replica.Options) {
-			o.Ready = func(uris map[string]python.URI) { fmt.Println("serving", uris["bank"]) }
-		},
-	})
+	bank := &Bank{Accounts: map[string]int{}}
+	err := pc.Serve(context.Background(), "bank", bank, pc.Options{Replicated: true, ReadOnly: []string{"total", "names"}})
 	if err != nil {
 		log.Fatal(err)
 	}

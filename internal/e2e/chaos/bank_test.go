@@ -11,6 +11,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/spawn"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
@@ -40,7 +41,7 @@ func TestBankExample(t *testing.T) {
 			servers[i] = launch(fmt.Sprint("server", i+1), exec.Command(server))
 		}
 		for _, i := range which {
-			line(servers[i], "serving")
+			awaitLogged(t, servers[i], "serving")
 		}
 	}
 	start(0, 1, 2)
@@ -80,6 +81,16 @@ func launchBy(t *testing.T, host, port, name string, cmd *exec.Cmd) *spawn.Proce
 	return launch(t, name, cmd)
 }
 
+// awaitLogged waits until a process has written a text to either of its outputs.
+func awaitLogged(t *testing.T, p *spawn.Process, text string) {
+	t.Helper()
+	for end := time.Now().Add(time.Minute); !strings.Contains(p.Tail(), text); time.Sleep(10 * time.Millisecond) {
+		if time.Now().After(end) {
+			t.Fatalf("%q never appears", text)
+		}
+	}
+}
+
 // TestBankIsRestored loses all nodes with their disks.  A backup that was made while money moved
 // has the money.  A server of the bank that runs all the time knows of later calls, and must end.
 func TestBankIsRestored(t *testing.T) {
@@ -93,9 +104,8 @@ func TestBankIsRestored(t *testing.T) {
 	launch := func(program, awaited string) *spawn.Process {
 		t.Helper()
 		p := launchBy(t, host, port, filepath.Base(program), exec.Command(program))
-		if _, err := p.Line(t.Context(), awaited); err != nil {
-			t.Fatal(err)
-		}
+		awaitLogged(t, p, awaited)
+		p.Skip()
 		return p
 	}
 	old, mover := launch(server, "serving"), launch(client, "100 transfers")
