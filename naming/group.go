@@ -103,7 +103,7 @@ func (c *Client) LeaveDead(ctx context.Context, group string) (int, error) {
 	}
 }
 
-// GroupHealth counts the members of a group that pass the name server's health checks.
+// GroupHealth counts the members of a group that pass the name server's health checks.  Standbys count as alive.
 type GroupHealth struct {
 	Members int  `json:"members" pyro:"members"`
 	Alive   int  `json:"alive" pyro:"alive"`
