@@ -41,7 +41,8 @@ type Options struct {
 	Health func(context.Context) error
 	// Adjust, if not nil, sets all other options, such as Address, Group.Zone or Object.Intercept.  It gets them
 	// with the environment and the fields above applied, and what it clears of those is set again.  So replacing
-	// a whole struct does not turn TLS off.  Without Replicated, only ServeOptions, Servant and Logger apply.
+	// a whole struct does not turn TLS off, nor change the mode.
+	// Without Replicated, only ServeOptions, Servant and Logger apply.
 	Adjust func(*replica.Options)
 }
 
@@ -74,9 +75,6 @@ func (o *Options) check(object any) error {
 // complete returns all options of the server, apart from its address and its HTTP port.
 func (o *Options) complete(env *environment) (replica.Options, error) {
 	all := replica.Options{}
-	if o.Replicated && !o.Deterministic {
-		all.Primary, all.Atomic = true, true
-	}
 	o.fill(&all, env)
 	if o.Adjust != nil {
 		o.Adjust(&all)
@@ -89,12 +87,18 @@ func (o *Options) complete(env *environment) (replica.Options, error) {
 	if field := replicaField(&all); field != "" && !o.Replicated {
 		return all, fmt.Errorf("Options.Adjust has set %s, which has no effect without Options.Replicated", field)
 	}
+	if all.Primary && o.Deterministic {
+		return all, errors.New("Options.Adjust has set Primary, but Options.Deterministic selects active mode: remove one of them")
+	}
 	err := secureDaemon(&all.ServeOptions, env)
 	return all, err
 }
 
 // fill sets the fields of all that are still empty.
 func (o *Options) fill(all *replica.Options, env *environment) {
+	if o.Replicated && !o.Deterministic {
+		all.Primary, all.Atomic = true, true
+	}
 	if len(all.Nodes) == 0 {
 		all.Nodes = slices.Clone(env.Nodes)
 	}

@@ -216,6 +216,7 @@ func TestMistakes(t *testing.T) {
 		{want: "Balance", opts: pc.Options{ReadOnly: []string{"Balance"}, Adjust: func(o *replica.Options) { o.Object = expose.Options{} }}},
 		{want: "set Servant", opts: pc.Options{Replicated: true}, object: calculator.CalculatorServant(&Tape{})},
 		{want: "Version, which has no effect", opts: adjust(func(o *replica.Options) { o.Version = "1" })},
+		{want: "Deterministic selects active mode", opts: pc.Options{Replicated: true, Deterministic: true, Adjust: func(o *replica.Options) { o.Primary = true }}},
 		{want: "set Options.Nodes", opts: adjust(func(o *replica.Options) { o.Nodes = []string{"127.0.0.1:1"} })},
 		{want: "PCLUSTER_SERVE_HTTP_PORT", env: variables{"PCLUSTER_SERVE_HTTP_PORT": "70000"}},
 		{want: "PCLUSTER_SERVE_CLIENT_CERT", env: variables{"PCLUSTER_SERVE_CLIENT_CERT": "maybe"}},
