@@ -29,6 +29,7 @@ type Object interface {
 	// If another build has written the snapshot, and it is JSON, the replica looks for stored values
 	// that are gone.  It calls Restore again without them.  If that changes the result, Restore has
 	// moved or converted them.  Otherwise they would be lost, and the replica does not serve.
+	// If the result varies by itself, as with random IDs, and has new values, it only logs a warning.
 	Restore(state []byte) error
 }
 
@@ -48,7 +49,7 @@ func asObject(value any) (Object, error) {
 	if err != nil {
 		return nil, err
 	}
-	return jsonObject{state}, nil
+	return jsonObject{State: state}, nil
 }
 
 // checkNoStateMethods returns an error if a type that is no [Object] seems meant to be one.
@@ -75,11 +76,22 @@ func checkNoStateMethods(t reflect.Type) error {
 }
 
 // jsonObject is an object without Snapshot and Restore of its own.
-type jsonObject struct{ *jsonstate.State }
+type jsonObject struct {
+	*jsonstate.State
+	isSameBuild bool // this build has written the snapshot that is to be loaded
+}
 
-// Restore drops no stored value.  [state.restoreObject] also knows which losses are accepted.
+// Load reads a snapshot without changing the object.
+func (o jsonObject) Load(snapshot []byte) (install func(), losses []jsonstate.Loss, err error) {
+	if o.isSameBuild {
+		return o.Reload(snapshot)
+	}
+	return o.State.Load(snapshot)
+}
+
+// Restore drops no stored value.  [state.restoreSaved] also knows which losses are accepted.
 func (o jsonObject) Restore(snapshot []byte) error {
-	return (&state{object: o}).restoreObject(snapshot)
+	return (&state{object: o}).restoreSaved(snapshot, false)
 }
 
 // loadJSON reads a snapshot, and returns the function that makes it the state of the object.

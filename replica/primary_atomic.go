@@ -43,9 +43,10 @@ func (s *state) keepOrUndo(c *call, o outcome) outcome {
 	case !o.raised:
 		o = s.outcome(c, nil, python.RuntimeError.New("%s() was undone, because its changes cannot be saved: %v", c.method, err))
 	}
-	err = s.restoreObject(s.undo)
-	if err == nil && !s.isUnverifiable {
-		err = s.verify(&image{build: s.build, object: s.undo}) // A Restore that merges would keep what the call has added.
+	if s.isUnverifiable {
+		err = s.restoreObject(s.undo)
+	} else {
+		err = s.restoreSaved(s.undo, true) // A Restore that merges would keep what the call has added.
 	}
 	if err != nil {
 		s.spoiled = fmt.Errorf("cannot undo a call of %s(): %w", c.method, err)

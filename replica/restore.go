@@ -80,10 +80,7 @@ func (s *state) restore(all []byte) error {
 	if err != nil {
 		return err
 	}
-	if err := s.restoreObject(saved.object); err != nil {
-		return err
-	}
-	if err := s.verify(saved); err != nil {
+	if err := s.restoreSaved(saved.object, s.hasWritten(saved)); err != nil {
 		return err
 	}
 	s.caching.Lock()
@@ -93,14 +90,26 @@ func (s *state) restore(all []byte) error {
 	return nil
 }
 
-func (s *state) restoreObject(snapshot []byte) (err error) {
+// hasWritten reports whether a saved state is known to come from this build.
+func (s *state) hasWritten(saved *image) bool { return s.build != 0 && s.build == saved.build }
+
+// restoreSaved restores the object, and verifies the result.
+func (s *state) restoreSaved(snapshot []byte, isSameBuild bool) error {
 	if o, isJSON := s.object.(jsonObject); isJSON {
+		o.isSameBuild = isSameBuild
 		install, err := s.loadJSON(o, snapshot)
 		if err == nil {
 			install()
 		}
 		return err
 	}
+	if err := s.restoreObject(snapshot); err != nil {
+		return err
+	}
+	return s.verify(snapshot, isSameBuild)
+}
+
+func (s *state) restoreObject(snapshot []byte) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("replica: panic in Restore: %v", p)
@@ -114,33 +123,29 @@ func (s *state) restoreObject(snapshot []byte) (err error) {
 
 // verify returns an error if the object that was just restored certainly differs from the saved
 // state.
-func (s *state) verify(saved *image) error {
-	if _, isJSON := s.object.(jsonObject); isJSON { // Loading it has found all losses.
-		return nil
-	}
+func (s *state) verify(saved []byte, isSameBuild bool) error {
 	again, err := s.snapshotObject()
-	if err == nil && bytes.Equal(again, saved.object) {
+	if err == nil && bytes.Equal(again, saved) {
 		return nil
 	}
 	again = bytes.Clone(again) // Snapshot may reuse its buffer
 	difference := fmt.Sprintf("Snapshot then returns %d bytes instead of %d, which differ from byte %d on",
-		len(again), len(saved.object), commonPrefix(again, saved.object))
+		len(again), len(saved), commonPrefix(again, saved))
 	if err != nil {
 		difference = fmt.Sprintf("Snapshot then fails: %v", err)
 	}
 
-	isSameBuild := s.build != 0 && s.build == saved.build
 	if !isSameBuild && err == nil {
-		if err := s.checkLosses(saved.object, again); err != nil {
+		if err := s.checkLosses(saved, again); err != nil {
 			return err
 		}
 	}
 	switch {
-	case isSameJSON(again, saved.object):
+	case isSameJSON(again, saved):
 		s.logger.Warn("Restore has normalized the snapshot, as JSON does with invalid UTF-8, "+
 			"or with a struct or a large integer in an any", slog.String("difference", difference))
 		return nil
-	case isPermutation(again, saved.object), isGob(saved.object), isSameBuild && s.varies(again, noTimeLimit):
+	case isPermutation(again, saved), isGob(saved), isSameBuild && s.varies(again, noTimeLimit):
 		s.logger.Warn("Snapshot is not deterministic, so Restore cannot be verified")
 		s.isUnverifiable = true
 		return nil
@@ -152,7 +157,7 @@ func (s *state) verify(saved *image) error {
 
 	fault := difference
 	if err == nil {
-		fault = s.findFault(saved.object, again)
+		fault = s.findFault(saved, again)
 	}
 	if fault == "" {
 		s.logger.Warn("Restore does not reproduce the snapshot. That is expected if the encoding normalizes a value; "+
@@ -236,6 +241,7 @@ func (s *state) check(all []byte) error {
 	if o, isJSON := s.object.(jsonObject); isJSON {
 		saved, err := decodeImage(all)
 		if err == nil {
+			o.isSameBuild = s.hasWritten(saved)
 			_, err = s.loadJSON(o, saved.object)
 		}
 		return err

@@ -24,6 +24,7 @@ type decoder struct {
 
 	path         []string // the keys of the fields around the next value
 	losses       losses
+	searchesOwn  bool // look for values that the unmarshaler of a field drops
 	isIncomplete bool // a field was left as it was
 }
 

@@ -3,8 +3,10 @@ package jsonstate
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -13,7 +15,8 @@ import (
 // another.
 //
 // A value that got lacks may have been moved or converted.  So it counts as dropped only if the result of reload is
-// the same without it.
+// the same without it.  If that result varies by itself, the value counts only if got has gained nothing in its place.
+// The order of arrays does not matter, since it may be that of a map.
 func Dropped(t reflect.Type, saved, got []byte, reload func([]byte) ([]byte, error)) []Loss {
 	var found losses
 	found.addDropped(nil, t, saved, got, reload)
@@ -29,7 +32,7 @@ func (ls *losses) addDropped(prefix []string, t reflect.Type, saved, got []byte,
 	givesGot := func(snapshot []byte) bool {
 		again, err := reload(snapshot)
 		tree, ok := parseTree(again)
-		return err == nil && ok && reflect.DeepEqual(tree, gotTree)
+		return err == nil && ok && canonical(tree) == canonical(gotTree)
 	}
 	root := position{savedType(t, gotTree), prefix}
 	missing := map[string][]string{}
@@ -41,6 +44,9 @@ func (ls *losses) addDropped(prefix []string, t reflect.Type, saved, got []byte,
 		return
 	}
 	isStable := givesGot(saved) // Otherwise a difference says nothing.
+	if !isStable && root.hasGained(savedTree, gotTree) {
+		return
+	}
 	for path, keys := range missing {
 		pruned, _ := root.prune(savedTree, gotTree, func(keys []string) bool { return pathOf(keys) == path })
 		without, _ := json.Marshal(pruned)
@@ -57,10 +63,72 @@ func parseTree(text []byte) (tree any, ok bool) {
 	return tree, ok
 }
 
+// canonical returns a text that is equal for trees that differ only in the order of their arrays.
+func canonical(tree any) string {
+	var parts []string
+	switch tree := tree.(type) {
+	case map[string]any:
+		for key, value := range tree {
+			parts = append(parts, strconv.Quote(key)+":"+canonical(value))
+		}
+	case []any:
+		for _, value := range tree {
+			parts = append(parts, canonical(value))
+		}
+	case string:
+		return strconv.Quote(tree)
+	default:
+		return fmt.Sprint(tree)
+	}
+	slices.Sort(parts)
+	return "(" + strings.Join(parts, ",") + ")"
+}
+
+// arrays is the union of some arrays.
+type arrays struct {
+	element any // the union of all elements
+	length  int // that of the longest
+}
+
+// union returns a tree with a value wherever a or b has one that is not zero.  It may change a, but never b.
+func union(a, b any) any {
+	switch b := b.(type) {
+	case map[string]any:
+		merged, ok := a.(map[string]any)
+		if !ok {
+			merged = map[string]any{}
+		}
+		for key, value := range b {
+			merged[key] = union(merged[key], value)
+		}
+		return merged
+	case []any:
+		merged, _ := a.(arrays)
+		for _, value := range b {
+			merged.element = union(merged.element, value)
+		}
+		merged.length = max(merged.length, len(b))
+		return merged
+	}
+	if isZeroTree(a) {
+		return b
+	}
+	return a
+}
+
 // position is a place in a snapshot.  Its type tells the keys of fields from those of maps, which are data.
 type position struct {
 	t    reflect.Type // nil if it is unknown
 	keys []string
+}
+
+// hasGained reports whether got has a value where saved has none.
+func (p position) hasGained(saved, got any) (has bool) {
+	p.prune(got, saved, func([]string) bool {
+		has = true
+		return false
+	})
+	return has
 }
 
 // prune calls remove for each value in saved that is missing or zero in got.  It returns a copy of saved without those
@@ -78,7 +146,8 @@ func (p position) prune(saved, got any, remove func(keys []string) bool) (pruned
 			return p.pruneObject(saved, got, remove), false
 		}
 	case []any:
-		if got, ok := got.([]any); ok {
+		switch got.(type) {
+		case []any, arrays:
 			return p.pruneArray(saved, got, remove), false
 		}
 	}
@@ -108,16 +177,28 @@ func (p position) pruneObject(saved, got map[string]any, remove func([]string) b
 	return kept
 }
 
-func (p position) pruneArray(saved, got []any, remove func([]string) bool) []any {
-	kept := make([]any, 0, len(saved))
-	for i, value := range saved {
-		if i < len(got) {
-			value, _ = p.element().prune(value, got[i], remove)
+// pruneArray cannot tell which element has become which.  So it compares each one that has changed with all of got.
+func (p position) pruneArray(saved []any, got any, remove func([]string) bool) []any {
+	all, isUnion := got.(arrays)
+	unchanged := map[string]int{}
+	if !isUnion {
+		all = union(nil, got).(arrays)
+		for _, value := range got.([]any) {
+			unchanged[canonical(value)]++
+		}
+	}
+	kept, surplus := make([]any, 0, len(saved)), len(saved)-all.length
+	for _, value := range slices.Backward(saved) {
+		if text := canonical(value); unchanged[text] > 0 {
+			unchanged[text]--
+		} else if surplus--; surplus < 0 {
+			value, _ = p.element().prune(value, all.element, remove)
 		} else if remove(p.keys) {
 			continue
 		}
 		kept = append(kept, value)
 	}
+	slices.Reverse(kept)
 	return kept
 }
 
@@ -172,6 +253,8 @@ func isZeroTree(tree any) bool {
 		return len(tree) == 0
 	case []any:
 		return len(tree) == 0
+	case arrays:
+		return tree.length == 0
 	case json.Number:
 		return isZeroNumber(string(tree))
 	}

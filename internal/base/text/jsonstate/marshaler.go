@@ -54,7 +54,7 @@ func (d *decoder) parseOwn(raw []byte, v reflect.Value) error {
 		return err
 	}
 	v.Set(restored)
-	if raw[0] != '{' && raw[0] != '[' {
+	if !d.searchesOwn || raw[0] != '{' && raw[0] != '[' {
 		return nil
 	}
 	reload := func(raw []byte) ([]byte, error) {

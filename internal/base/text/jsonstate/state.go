@@ -79,12 +79,21 @@ func Values(snapshot []byte) []byte { return bytes.TrimRight(snapshot, whiteSpac
 // stored values that this would drop.  A field that the snapshot lacks gets the value that it had in [New], except in
 // the elements of a map or slice, where it is zero.
 func (s *State) Load(snapshot []byte) (install func(), losses []Loss, err error) {
+	return s.load(snapshot, false)
+}
+
+// Reload is like Load for a snapshot of this build.  It does not search for values that the unmarshaler of a field drops.
+func (s *State) Reload(snapshot []byte) (install func(), losses []Loss, err error) {
+	return s.load(snapshot, true)
+}
+
+func (s *State) load(snapshot []byte, isSameBuild bool) (install func(), losses []Loss, err error) {
 	loaded := reflect.New(s.root.elem.Type).Elem()
-	d, err := s.decode(snapshot, loaded)
+	d, err := s.decode(snapshot, loaded, isSameBuild)
 	if err == nil && d.isIncomplete {
 		loaded.SetZero()
-		if _, err = s.decode(s.initial, loaded); err == nil {
-			d, err = s.decode(snapshot, loaded)
+		if _, err = s.decode(s.initial, loaded, true); err == nil {
+			d, err = s.decode(snapshot, loaded, isSameBuild)
 		}
 	}
 	if err != nil {
@@ -93,8 +102,9 @@ func (s *State) Load(snapshot []byte) (install func(), losses []Loss, err error)
 	return func() { s.root.elem.install(s.pointer.Elem(), loaded) }, d.losses.sorted(), nil
 }
 
-func (s *State) decode(snapshot []byte, v reflect.Value) (*decoder, error) {
+func (s *State) decode(snapshot []byte, v reflect.Value, isSameBuild bool) (*decoder, error) {
 	d := newDecoder(s.layouts, snapshot)
+	d.searchesOwn = !isSameBuild
 	d.isPlain = !bytes.HasPrefix(snapshot, []byte(marker))
 	if !d.isPlain {
 		d.shared.firsts = readRepeats(snapshot)
