@@ -15,6 +15,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/servedcall"
 )
 
 // answering returns the ready or excused members that answer now.  The nodes still list a killed member
@@ -36,7 +37,7 @@ func stillAnswering(ctx context.Context, servers []python.URI) []python.URI {
 
 // answers reports whether a server answers a handshake, if only with a refusal.
 func answers(ctx context.Context, uri python.URI) bool {
-	proxy := core.NewProxy(uri, core.ProxyOptions{})
+	proxy := core.NewProxy(uri, core.ProxyOptions{ConnectAnnotations: core.Annotations{servedcall.ProbeAnnotation: {}}})
 	defer proxy.Close()
 	_, err := proxy.Metadata(ctx)
 	_, refused := errors.AsType[*python.Exception](err)

@@ -7,11 +7,13 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
@@ -190,6 +192,19 @@ func TestDrainedReplicaHandsOver(t *testing.T) {
 		t.Errorf("got %v, want ErrReplaced", err)
 	}
 	next.awaitReason(t, cluster.Client(), func(m naming.MemberHealth) bool { return m.Alive && !m.Standby })
+}
+
+// The sender of a one-way call would not learn of a refusal.
+func TestStandbyRefusesConnections(t *testing.T) {
+	t.Parallel()
+	cluster := servertest.Start(t, 1)
+	serveSeats(t, cluster, 1)
+	uri, _ := python.ParseURI(serveSeats(t, cluster, 2).uri)
+	direct := core.NewProxy(uri, core.ProxyOptions{})
+	defer direct.Close()
+	if err := direct.Call(t.Context(), "visit", nil); err == nil || !strings.Contains(err.Error(), "standby") {
+		t.Errorf("got %v, want a refusal", err)
+	}
 }
 
 // The nodes record a new reason only when the member joins again.

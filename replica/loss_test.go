@@ -3,11 +3,14 @@ package replica
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/builds"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/jsonstate"
 )
 
 // notedShelf is a build of shelf with more fields.
@@ -85,6 +88,47 @@ func TestLossBlocksUntilItIsAccepted(t *testing.T) {
 			t.Errorf("got the items %q, want tea", got)
 		}
 	})
+}
+
+func TestAcceptedLossIsSavedAtOnce(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		f := newPrimaries(t)
+		f.mustCall(f.start(newNotedShelf(0)), "set_note", "fragile")
+		f.accepted = []string{"Note"}
+		accepting := f.start(newShelf())
+		f.choose(accepting)
+		accepting.read(t.Context(), "list", func() (any, error) { return nil, nil })
+		f.accepted = nil
+		if standing := f.start(newShelf()).standing(); standing.IsBlocked() {
+			t.Errorf("a restart is %s", standing)
+		}
+	})
+}
+
+func TestStandbyIsBlockedBeforeItsTurn(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		f := newPrimaries(t)
+		newer, older := f.start(newNotedShelf(0)), f.start(newShelf())
+		f.mustCall(newer, "set_note", "fragile")
+		synctest.Sleep(2 * recheckInterval)
+		if !older.standing().IsBlocked() {
+			t.Error("the standby is still ready")
+		}
+	})
+}
+
+func TestSettingAppearsWholeOrNotAtAll(t *testing.T) {
+	t.Parallel()
+	loss := &lossError{object: "shop"}
+	for i := range 30 {
+		loss.losses = append(loss.losses, jsonstate.Loss{Path: fmt.Sprint("Seats.Field", i), Cause: "this build has no such field"})
+		got := builds.Standing{Build: "v1", Obstacle: obstacleOf("v1", loss)}
+		if hasSetting := strings.Contains(got.Obstacle, "="); !got.Fits() || hasSetting != strings.Contains(got.Obstacle, loss.remedy()) {
+			t.Errorf("got %q", got)
+		}
+	}
 }
 
 func TestLossAppearsAtTakeoverAndEnds(t *testing.T) {

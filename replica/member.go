@@ -141,7 +141,7 @@ func (m *member) change(ctx context.Context, p *pending) (outcome, error) {
 	return o, err
 }
 
-// admit returns nil once the replica serves, or why its callers should go to another.
+// admit implements engine.
 func (m *member) admit(ctx context.Context) error {
 	if m.lacksMethod.Load() {
 		return errLacksMethod

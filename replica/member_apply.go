@@ -55,7 +55,10 @@ func (m *member) serveClaim(ctx context.Context, s *standby) error {
 			return err
 		}
 	}
-	if s.isAlone && s.Tail.Last > m.applied { // Another build may be waiting for a snapshot of these calls.
+	// Another build may be waiting for a snapshot of the last calls.  And once values are dropped, a restart should not need
+	// the operator's consent again.
+	if (s.isAlone && s.Tail.Last > m.applied) || m.state.hasDropped {
+		m.state.hasDropped = false
 		m.queue.post(stepEvent(stepOrder, m.id))
 	}
 	return m.replay(ctx)

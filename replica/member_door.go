@@ -4,7 +4,6 @@ import (
 	"context"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/builds"
@@ -14,6 +13,7 @@ import (
 // What callers get from a replica whose build does not run the log.  These errors make them fail over.
 var (
 	errOtherBuild = python.ConnectionClosedError.New("the replica is a standby, and another build serves")
+	errTakingOver = python.ConnectionClosedError.New("the replica is still taking over from another build")
 	errHandover   = python.ConnectionClosedError.New("the replica's build has handed over")
 )
 
@@ -30,8 +30,6 @@ type door struct {
 	begun    uint64 // number of the last look that has begun
 	decided  uint64 // number of the look that has set refusal
 	isLocked bool   // the replica stops
-	// Until then the nodes may list the replica as alive although it waits.
-	misleadsUntil time.Time
 }
 
 // currentClaim returns the claim under which the replica serves, or the zero value.
@@ -129,22 +127,4 @@ func (d *door) currentStanding() builds.Standing {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.standing
-}
-
-// misleadTime covers the next report to the nodes, and the time until clients have heard of it.
-const misleadTime = 2 * time.Second
-
-// mayMislead records that the nodes may list the replica as alive, now or soon.
-func (d *door) mayMislead() {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.misleadsUntil = time.Now().Add(misleadTime)
-}
-
-// refusesConnections reports whether clients must not connect.  Nodes of 0.10 list a member as alive when it joins,
-// and the sender of a one-way call would not learn that it was refused.
-func (d *door) refusesConnections() bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.refusal != nil && time.Now().Before(d.misleadsUntil)
 }

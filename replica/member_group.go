@@ -7,11 +7,13 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/builds"
-	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/errcode"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/memberstats"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
@@ -27,7 +29,7 @@ type group struct {
 	uri  atomic.Pointer[python.URI] // nil until the replica has joined
 }
 
-// newActive returns a replica in active mode.  It wraps functions of opts.
+// newActive returns a replica in active mode.  It wraps opts.Ready to learn the replica's address.
 func newActive(s *state, c config, ns *naming.Client, name string, opts *naming.ServeOptions) (engine, error) {
 	m := newMember(s, c)
 	offsets, err := accepted(builds.AcceptReplay, name)
@@ -44,22 +46,12 @@ func newActive(s *state, c config, ns *naming.Client, name string, opts *naming.
 
 	m.group.name = name
 	m.group.list = func(ctx context.Context) ([]naming.MemberHealth, error) { return ns.Members(ctx, name) }
-	ready, validate := opts.Ready, opts.Daemon.ValidateHandshake
+	ready := opts.Ready
 	opts.Ready = func(uris map[string]python.URI) {
 		m.group.uri.Store(new(uris[name]))
 		if ready != nil {
 			ready(uris)
 		}
-	}
-	opts.Daemon.ValidateHandshake = func(ctx context.Context, handshake any) (any, error) {
-		switch {
-		case m.door.refusesConnections():
-			// Clients of all releases try another member after this reason, and the nodes take it as a sign of life.
-			return nil, errors.New(errcode.ReasonFull + ": this replica does not serve, since its build does not run the log")
-		case validate != nil:
-			return validate(ctx, handshake)
-		}
-		return "hello", nil // Pyro's default answer
 	}
 	return m, nil
 }
@@ -74,15 +66,17 @@ func (m *member) describe() memberstats.Replica {
 
 // roster is what a replica concludes from the members of its group.
 type roster struct {
-	own    *naming.MemberHealth // nil if the replica is not listed
-	others []naming.MemberHealth
+	own       *naming.MemberHealth // nil if the replica is not listed
+	others    []naming.MemberHealth
+	isUnknown bool // the nodes have not told
 }
 
 // read returns the members.  If they are unknown, the roster is empty, and the replica relies on offers alone.
 func (g *group) read(ctx context.Context) (r roster) {
 	ctx, cancel := context.WithTimeout(ctx, firstOfferTimeout)
 	defer cancel()
-	members, _ := g.list(ctx)
+	members, err := g.list(ctx)
+	r.isUnknown = err != nil && !errors.Is(err, naming.ErrUnknownName)
 	uri := g.uri.Load()
 	for _, m := range members {
 		if uri != nil && m.URI == uri.String() {
@@ -122,6 +116,28 @@ func (r roster) callsForHandover(build string) bool {
 	return !slices.ContainsFunc(all, isServing) && slices.ContainsFunc(all, isSidelined) && slices.ContainsFunc(all, canTakeOver)
 }
 
+// sickTime is how long the old replicas must fail their health checks, while a standby passes its own, before they hand
+// over.  The checks run at different moments, so a failure that all replicas share looks like that for a second or two.
+const sickTime = 5 * time.Second
+
+// handoverTimer tells when the replicas of a build have been sidelined for long enough.
+type handoverTimer struct{ since time.Time } // zero unless the last roster has called for a handover
+
+// isDue must get every roster for as long as the timer runs.
+func (t *handoverTimer) isDue(r roster, build string) bool {
+	if !r.callsForHandover(build) {
+		t.since = time.Time{}
+		return false
+	}
+	if t.since.IsZero() {
+		t.since = time.Now()
+	}
+	isSick := func(m naming.MemberHealth) bool {
+		return isSidelined(m) && strings.HasPrefix(m.Reason, fsm.UnreadyPrefix)
+	}
+	return !slices.ContainsFunc(r.all(), isSick) || time.Since(t.since) >= sickTime
+}
+
 // latestBuild returns the build of the healthy standby that started last, or "".
 func (r roster) latestBuild() string {
 	var latest builds.Standing
@@ -137,19 +153,27 @@ func (r roster) latestBuild() string {
 // yieldIfSidelined stops a replica that gets no calls and only holds up a standby.  It reads the group only after a
 // request, which a standby sends when no member serves.
 func (m *member) yieldIfSidelined(ctx context.Context) error {
-	for requested := m.requested; ; {
+	var timer handoverTimer
+	for {
+		var again <-chan time.Time
+		if !timer.since.IsZero() {
+			again = time.After(standbyPause)
+		}
 		select {
-		case <-requested:
+		case <-m.requested:
+		case <-again:
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
-		if m.door.claim.Load() == nil || phase(m.phase.Load()) != phaseOpen {
-			continue
+		var r roster
+		if m.door.claim.Load() != nil && phase(m.phase.Load()) == phaseOpen {
+			r = m.group.read(ctx)
 		}
-		if r := m.group.read(ctx); r.own != nil && isSidelined(*r.own) && r.callsForHandover(m.build) {
+		if timer.isDue(r, m.build) && r.own != nil && isSidelined(*r.own) {
 			m.logger.Warn("this replica is out of service, and makes way for a standby of another build")
 			close(m.yielded)
-			requested = nil
+			<-ctx.Done()
+			return context.Cause(ctx)
 		}
 	}
 }

@@ -43,6 +43,7 @@ type standby struct {
 	isAlone   bool      // a request just before the first look got no offer
 	since     uint64    // the next offset of the log at the first look
 	freeSince time.Time // since when the standby could have claimed the log
+	sidelined handoverTimer
 
 	checked uint64 // mark of the last snapshot that the object was tried on
 	unfit   error  // why the object cannot restore that snapshot, or run the calls after it
@@ -112,9 +113,8 @@ func (s *standby) look(ctx context.Context) (verdict, error) {
 	}
 
 	r := s.group.read(ctx)
-	if r.own == nil || isServing(*r.own) {
-		s.door.mayMislead()
-	}
+	// Replicas of 0.10 do not make way by themselves.  The claim stops them.
+	displaces := s.sidelined.isDue(r, "") && s.Claim.Offset == 0
 	if r.othersServe() && !s.isVacant {
 		s.freeSince = time.Time{}
 		if _, hasTail := s.tail(); hasTail && s.isAlone && s.saved.newest.mark < s.since {
@@ -123,7 +123,7 @@ func (s *standby) look(ctx context.Context) (verdict, error) {
 		s.probe = nil
 		return s.wait(verdict{refuses: true})
 	}
-	return s.tryTakeover(ctx, r, began)
+	return s.tryTakeover(ctx, r, began, displaces)
 }
 
 // insistOnSnapshot keeps asking for the snapshot that the standby did not get at its start.  It is blocked meanwhile, so that
@@ -158,24 +158,24 @@ func (s *standby) prepareToServe(ctx context.Context) (verdict, error) {
 }
 
 // tryTakeover claims the log if nobody else needs it.  No member of the group serves.
-func (s *standby) tryTakeover(ctx context.Context, r roster, lookBegan time.Time) (verdict, error) {
+func (s *standby) tryTakeover(ctx context.Context, r roster, lookBegan time.Time, displaces bool) (verdict, error) {
 	tail, hasTail := s.tail()
 	mayRun := !hasTail || tail.Build == "" || slices.Contains(s.replayable, tail.Last)
-	// Replicas of 0.10 do not make way by themselves.  The claim stops them.
-	isFree := s.isVacant || (s.Claim.Offset == 0 && r.callsForHandover(""))
+	isFree := displaces || (s.isVacant && !hasTail)
 	isAnswered := s.probe != nil && lookBegan.Sub(s.probe.sentAt) >= firstOfferTimeout
 	isSilent := isAnswered && !s.probe.hasOffer(phaseDrained)
 	// A replica that has drained writes no more calls, but may still save the tail.
 	hasEnded := isSilent || (isAnswered && !hasTail && !s.probe.hasOffer(phaseDraining))
 
 	switch {
-	case mayRun && (hasEnded || (isFree && !(hasTail && s.isVacant))):
+	case mayRun && (hasEnded || isFree):
 		return s.claimInTurn(ctx, r)
 	case isSilent:
 		return s.wait(verdict{obstacle: tail.Obstacle()})
 	}
 	s.freeSince = time.Time{}
-	keepsServing := s.probe != nil && s.probe.hasOffer(phaseOpen) && !s.isEnding(r)
+	// A replica that has left the group is stopping, whatever its last offer says.
+	keepsServing := s.probe != nil && s.probe.hasOffer(phaseOpen) && (r.isUnknown || slices.ContainsFunc(r.others, hasNoStanding))
 	v := verdict{refuses: keepsServing, isOpen: s.probe == nil || len(s.probe.offers) == 0}
 	if s.probe == nil || isAnswered {
 		if err := s.sendProbe(ctx); err != nil {
@@ -183,13 +183,6 @@ func (s *standby) tryTakeover(ctx context.Context, r roster, lookBegan time.Time
 		}
 	}
 	return s.wait(v)
-}
-
-// isEnding reports whether replicas that still take calls are about to stop.
-func (s *standby) isEnding(r roster) bool {
-	// A replica of 0.10 shows that it stops only by leaving the group.
-	hasLeft := s.Claim.Offset == 0 && !slices.ContainsFunc(r.others, hasNoStanding)
-	return hasLeft || r.callsForHandover(s.Claim.Build)
 }
 
 // claimInTurn claims the log, unless the build of a later standby has precedence.
@@ -333,7 +326,7 @@ func (s *standby) blocked() verdict {
 	if s.unfit == nil {
 		return verdict{}
 	}
-	return verdict{obstacle: s.unfit.Error()}
+	return verdict{obstacle: obstacleOf(s.build, s.unfit)}
 }
 
 // announce tells callers, the nodes and the log what a look has found.
@@ -352,13 +345,12 @@ func (s *standby) announce(v verdict) {
 	if !s.door.decide(standing, refusal) {
 		return
 	}
-	s.door.mayMislead() // The replica joins again to change its reason.
 	attrs := []any{slog.String("build", s.build)}
 	if tail, isTail := standing.Tail(); isTail {
 		s.logger.Error("this build may not replay the calls of another: run that build once and stop it gracefully, or accept the replay",
 			append(attrs, slog.String("other", tail.Build), slog.String("accept", fmt.Sprintf("%s=%s:%d", builds.AcceptReplay, s.group.name, tail.Last)))...)
 	} else if standing.IsBlocked() {
-		s.logger.Error("this build cannot take over", append(attrs, slog.String("reason", standing.Obstacle))...)
+		s.logger.Error("this build cannot take over", append(attrs, slog.Any("reason", cmp.Or(s.unfit, refusal)))...)
 	} else {
 		s.logger.Info("this replica is a standby until the replicas of the serving build have stopped", attrs...)
 	}

@@ -170,20 +170,28 @@ func (f *deployment) wantOldFormats(t *testing.T) {
 }
 
 func TestGracefulStopLeavesOldFormats(t *testing.T) {
-	for _, gap := range []time.Duration{0, time.Millisecond, 100 * time.Millisecond, 201 * time.Millisecond, time.Second} {
-		t.Run(gap.String(), func(t *testing.T) {
-			inDeployment(t, func(t *testing.T, f *deployment) {
-				var stops sync.WaitGroup
-				pods := []*pod{f.deploy("v1", 0), f.deploy("v1", 0), f.deploy("v1", 0)}
-				pods[0].wantDeposit(t, 10)
-				for _, p := range pods {
-					stops.Go(p.terminate)
-					time.Sleep(gap)
-				}
-				stops.Wait()
-				f.wantOldFormats(t)
-				f.deploy("v2", 1).wantDeposit(t, 21)
-			})
+	t.Parallel()
+	for seed := range uint64(100) {
+		synctest.Test(t, func(t *testing.T) {
+			f, random := newDeployment(t), rand.New(rand.NewPCG(seed, 0))
+			pods := []*pod{f.deploy("v1", 0), f.deploy("v1", 0), f.deploy("v1", 0)}
+			pods[0].wantDeposit(t, 10)
+			var stops sync.WaitGroup
+			spread := []int64{3e6, 10e6, 400e6}[seed%3]
+			for _, p := range pods {
+				signalled, drained := time.Duration(random.Int64N(spread)), time.Duration(random.Int64N(spread))
+				stops.Go(func() {
+					time.Sleep(signalled)
+					p.retire(t.Context(), func() {
+						p.leaveGroup()
+						time.Sleep(drained)
+					})
+					p.stop()
+				})
+			}
+			stops.Wait()
+			f.wantOldFormats(t)
+			f.deploy("v2", 1).wantDeposit(t, 21)
 		})
 	}
 }
@@ -223,7 +231,7 @@ func TestLatestStandbyTakesOver(t *testing.T) {
 
 func TestSidelinedReplicasYield(t *testing.T) {
 	hasYielded := func(p *pod) bool {
-		time.Sleep(5 * time.Second)
+		time.Sleep(10 * time.Second)
 		select {
 		case <-p.yields():
 			return true
@@ -237,8 +245,9 @@ func TestSidelinedReplicasYield(t *testing.T) {
 		if hasYielded(a) {
 			t.Error("a replica has yielded while another of its build serves")
 		}
-		next.setMark("unready: no database")
 		b.setMark("unready: no database")
+		time.Sleep(time.Second) // The standby's check comes later.
+		next.setMark("unready: no database")
 		if hasYielded(a) {
 			t.Error("a replica has yielded to a standby that is not healthy")
 		}

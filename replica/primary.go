@@ -92,7 +92,7 @@ func newPrimary(s *state, c config) *primary {
 }
 
 func (p *primary) start(ctx context.Context) (wait func() error) {
-	return p.run(ctx, &p.readIndexer, func() { p.queue.stop(errStopping) }, p.follow, p.work, p.followHandovers, p.awaitUnblocking)
+	return p.run(ctx, &p.readIndexer, func() { p.queue.stop(errStopping) }, p.follow, p.work, p.followHandovers, p.followFitness)
 }
 
 func (p *primary) yields() <-chan struct{} { return nil }

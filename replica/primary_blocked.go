@@ -14,15 +14,17 @@ import (
 // A replica is blocked while the saved state has values that its build would drop.  It then reports itself as unready,
 // so that the name server chooses another, and never requests or claims the role.
 
-// recheckInterval is how often a blocked replica looks at the saved state again, if that has changed.
+// recheckInterval is how often a standby checks the state of another build again, if that has changed.
 const recheckInterval = time.Second
 
 func (p *primary) standing() builds.Standing {
 	if loss := p.loss.Load(); loss != nil {
-		return builds.Standing{Build: p.build, Obstacle: loss.Error()}
+		return builds.Standing{Build: p.build, Obstacle: obstacleOf(p.build, loss)}
 	}
 	return builds.Standing{}
 }
+
+func (p *primary) admit(context.Context) error { return p.refusal() }
 
 // refusal returns the error for the callers of a blocked replica, which makes them fail over.  It is nil for any other.
 func (p *primary) refusal() error {
@@ -71,20 +73,31 @@ func (p *primary) setLoss(loss *lossError) {
 	}
 }
 
-// awaitUnblocking checks the saved state for as long as the replica is blocked.
-func (p *primary) awaitUnblocking(ctx context.Context) error {
+// followFitness checks the saved state for as long as another build writes it, so that a standby is blocked before the
+// primary stops.
+func (p *primary) followFitness(ctx context.Context) error {
 	for deadline.Sleep(ctx, recheckInterval) {
-		if p.loss.Load() == nil {
+		if p.loss.Load() == nil && (p.isSavedByOwnBuild() || p.heldEpoch() != 0) {
 			continue
 		}
 		if err := p.enter(ctx); err != nil {
 			return err
 		}
-		err := p.checkSaved()
+		var err error
+		if !p.isActive() && !p.dirty {
+			err = p.checkQuietly()
+		}
 		p.exit()
 		if err != nil && err != errGap { // The whole state that follows a gap may not have arrived yet.
 			return err
 		}
 	}
 	return context.Cause(ctx)
+}
+
+// checkQuietly is checkSaved without the warnings of a restore, which would come once a second.
+func (p *primary) checkQuietly() error {
+	defer func(logger *slog.Logger) { p.state.logger = logger }(p.state.logger)
+	p.state.logger = slog.New(slog.DiscardHandler)
+	return p.checkSaved()
 }

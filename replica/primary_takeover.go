@@ -117,6 +117,10 @@ func (p *primary) loadState(ctx context.Context) error {
 	if err == nil {
 		err = p.state.restore(state)
 	}
+	if err == nil && p.state.hasDropped { // A restart should not need the operator's consent again.
+		p.state.hasDropped, p.dirty = false, true
+		return p.save(ctx)
+	}
 	if err == nil {
 		return nil
 	}

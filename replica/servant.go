@@ -36,6 +36,8 @@ type engine interface {
 	// retire hands over before the replica stops.  It calls finish, which returns when the accepted
 	// calls have ended and no others can come.  Then it saves the state, and releases the replica's role.
 	retire(ctx context.Context, finish func()) error
+	// admit returns nil once the replica takes calls, or why its callers should go to another.
+	admit(ctx context.Context) error
 	// change runs a call that changes the object.
 	change(ctx context.Context, p *pending) (outcome, error)
 	// read calls f, which is a read-only method or an attribute.
@@ -159,6 +161,9 @@ func submit(ctx context.Context, e engine, numbers *failover.Numbers, m *expose.
 	p.setNumber(number)
 	o, err := e.change(ctx, p)
 	if err != nil {
+		if p.oneway && errors.Is(err, python.ConnectionClosedError) && e.standing().Build != "" {
+			servedcall.Dismiss(ctx) // The caller gets no error, and would go on sending.
+		}
 		return nil, unlessStopping(ctx, err)
 	}
 	return o.value(format)

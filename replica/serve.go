@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/builds"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/memberstats"
@@ -162,7 +163,9 @@ func Serve(ctx context.Context, name string, object any, opts Options) (err erro
 	}
 	defer client.Close()
 	c := config{build: build, maxAge: opts.MaxAge, logger: logger, marks: snapshotThresholds{cmp.Or(opts.SnapshotCalls, defaultSnapshotCalls), snapshotBytes}}
-	if c.log, err = openTopic(ctx, client, topicOf(name)); err != nil {
+	if c.log, err = openTopic(ctx, client, topicOf(name)); errors.Is(err, python.PermissionError) {
+		return fmt.Errorf("a replica needs the permission register:%s, and no rule may deny it its topics: %w", name, err)
+	} else if err != nil {
 		return err
 	}
 	if c.snapshots, err = openTopic(ctx, client, topicOf(name)+topicrules.SnapshotsSuffix); err != nil {
@@ -218,6 +221,7 @@ func serve(ctx context.Context, name string, servant *expose.Servant, e engine, 
 	err := e.join(wanted)
 	if err == nil {
 		opts.Object = expose.Options{Intercept: frontInterceptor(opts.Object)} // the servant from front already has the other options
+		opts.Daemon.ValidateHandshake = admitting(e, opts.Daemon.ValidateHandshake)
 		serving, withdraw := context.WithCancel(running)
 		defer withdraw()
 		served := make(chan error, 1)

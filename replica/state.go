@@ -44,6 +44,7 @@ type state struct {
 	newReplies    []reply // with tracksReplies, the additions to results since the last save or restore
 
 	policy         lossPolicy
+	hasDropped     bool // a restore has dropped values, which the saved state still has
 	isUnverifiable bool // Snapshot is not deterministic
 
 	isAtomic bool   // a call that fails is undone

@@ -81,7 +81,7 @@ func (m *member) requestSnapshot(ctx context.Context) error {
 }
 
 // requestOffers returns the offers of the serving replicas, of which there is at least one, and the end of the log
-// before the request.  If the expected replicas are known, it waits for no others.
+// before the request.  Once the expected replicas have all drained, it waits for no others.
 func (m *member) requestOffers(ctx context.Context, expected []memberID) (offers []offer, last uint64, err error) {
 	if _, last, err = m.log.bounds(ctx); err != nil {
 		return nil, 0, err
@@ -177,9 +177,10 @@ func (m *member) collectOffers(ctx context.Context, from uint64, expected []memb
 		if len(offers) == 0 {
 			timeout.Reset(moreOffersTimeout)
 		}
+		o.phase = max(o.phase, offers[o.member].phase) // The answer to an earlier request may come late.
 		offers[o.member] = o
-		isMissing := func(id memberID) bool { return offers[id].member != id }
-		return expected == nil || slices.ContainsFunc(expected, isMissing)
+		mayTakeCalls := func(id memberID) bool { return offers[id].phase != phaseDrained }
+		return expected == nil || slices.ContainsFunc(expected, mayTakeCalls)
 	})
 	return slices.Collect(maps.Values(offers))
 }

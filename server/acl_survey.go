@@ -13,6 +13,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/servedcall"
 	"github.com/pyro-cluster/pyro-cluster/internal/client/servertoken"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/conductor"
 	"github.com/pyro-cluster/pyro-cluster/naming"
@@ -155,7 +156,7 @@ func (n *Node) confirms(ctx context.Context, uri python.URI) (hasGuard, hasConfi
 	defer cancel()
 	opts := n.dial
 	opts.Serializer, opts.MaxMessageBytes = "serpent", 1<<20
-	opts.ConnectAnnotations = core.Annotations{servertoken.GreetingRequest: {}}
+	opts.ConnectAnnotations = core.Annotations{servertoken.GreetingRequest: {}, servedcall.ProbeAnnotation: {}}
 	var hasGreeted atomic.Bool
 	opts.ValidateHandshake = func(greeting any) error {
 		hasGreeted.Store(greeting == servertoken.Greeting)

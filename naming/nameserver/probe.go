@@ -11,6 +11,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/servedcall"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/tcpdial"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
@@ -32,6 +33,7 @@ type probeClient struct {
 func newProbeClient(opts core.ProxyOptions) *probeClient {
 	// Every Pyro server reads serpent, not every one has msgpack.
 	opts.Serializer, opts.MaxMessageBytes = "serpent", 1<<20
+	opts.ConnectAnnotations = core.Annotations{servedcall.ProbeAnnotation: {}}
 	return &probeClient{opts: opts, flipTLS: map[string]bool{}}
 }
 

@@ -107,7 +107,7 @@ func ExplainMissingCertificate(err error) error {
 	if !ok || alert.Op != "remote error" || alert.Err.Error() != "tls: certificate required" {
 		return err
 	}
-	return fmt.Errorf("%w: give this client a certificate, or start a Python server that enforces the ACL "+
+	return fmt.Errorf("%w: give this client a certificate, or start a server that enforces the ACL "+
 		"with PCLUSTER_SERVE_CLIENT_CERT=optional", err)
 }
 

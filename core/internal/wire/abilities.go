@@ -1,5 +1,7 @@
 package wire
 
+import "github.com/pyro-cluster/pyro-cluster/internal/base/protocol/servedcall"
+
 // A client of this project identifies itself with annotation PCAB in CONNECT.  Other clients get
 // none of our annotations, because Java's Pyrolite reads an annotation's length as signed bytes, and
 // fails at 128 bytes.  The first byte of PCAB holds the client's abilities.  A server that shares
@@ -18,7 +20,7 @@ package wire
 //
 // Python's programs ignore annotations that they do not know (Pyro5 docs, "Annotations").
 const (
-	AnnotationAbilities = "PCAB"
+	AnnotationAbilities = servedcall.AbilitiesAnnotation
 	AnnotationDrain     = "PCDR"
 
 	AbilityMux       = 1 << 0 // all of the above

@@ -58,7 +58,7 @@ func (r *goReplica) runPreviousBuilds(ctx context.Context) {
 	previous := &goReplica{w: r.w, name: r.name, object: r.object, opts: r.opts, holds: 1}
 	r.mu.Unlock()
 	previous.ip = fmt.Sprint("127.0.4.", 100+slices.Index(r.w.replicas, r))
-	defer previous.stop(false)
+	defer func() { previous.stop(false) }()
 	for deadline.Sleep(ctx, time.Second) {
 		members, err := r.w.admin.Members(ctx, r.name)
 		tail, isBlocked := blockingTail(members)

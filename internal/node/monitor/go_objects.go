@@ -63,10 +63,17 @@ func (c *checker) checkBlocked(o *diagnosis.GoObject) {
 		return
 	}
 	if len(o.With(diagnosis.RoleServing, diagnosis.RolePrimary, diagnosis.RoleStandby)) == 0 {
+		// The remedy for one build may be another, which has an obstacle of its own.
+		var causes, advice []string
+		for _, build := range diagnosis.BuildsOf(blocked) {
+			r := blocked[slices.IndexFunc(blocked, func(r diagnosis.GoReplica) bool { return r.Build == build })]
+			causes = append(causes, fmt.Sprintf("build %s is blocked: %s", build, display.ErrorText(r.Reason)))
+			advice = append(advice, unblockAdvice(o.Object, r))
+		}
 		c.report(naming.Condition{
 			Kind: diagnosis.ReplicasDown, Object: o.Object,
-			What: fmt.Sprintf("No replica serves %s, because build %s is blocked: %s", o.Object, blocked[0].Build, display.ErrorText(blocked[0].Reason)),
-			Do:   unblockAdvice(o.Object, blocked[0]),
+			What: fmt.Sprintf("No replica serves %s, because %s", o.Object, strings.Join(causes, ".  And ")),
+			Do:   strings.Join(slices.Compact(advice), ".  "),
 		})
 		return
 	}

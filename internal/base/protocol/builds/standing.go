@@ -48,6 +48,9 @@ func (s Standing) String() string {
 	return ""
 }
 
+// Fits reports whether the nodes keep the whole text.
+func (s Standing) Fits() bool { return len("unready: "+s.String()) <= 200 }
+
 var standingText = regexp.MustCompile(`(?s)^(?:unready: )?(?:standby (\S+) (\d+)|blocked (\S+): (.+))$`)
 
 // ParseStanding reads a member's problem or reason.  For any other text it returns the zero value.

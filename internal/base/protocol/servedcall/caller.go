@@ -11,6 +11,12 @@ const FailoverAnnotation = "PCFO"
 // CutOffAnnotation in a call that needs no quorum asks a node to refuse it all the same if it is cut off.
 const CutOffAnnotation = "PCCO"
 
+// AbilitiesAnnotation in CONNECT shows that the client belongs to this project.
+const AbilitiesAnnotation = "PCAB"
+
+// ProbeAnnotation in CONNECT declares that the client only checks the server, and will call no method.
+const ProbeAnnotation = "PCPB"
+
 // WithFailover returns a copy of the annotations of a handshake that has [FailoverAnnotation].
 func WithFailover(annotations map[string][]byte) map[string][]byte {
 	declared := map[string][]byte{FailoverAnnotation: {}}
