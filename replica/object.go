@@ -17,11 +17,16 @@ type Object interface {
 	// No other method runs meanwhile.
 	//
 	// JSON leaves out unexported fields.  If the snapshot is the JSON of the object itself, [Serve]
-	// fails unless they have the tag json:"-".
+	// fails unless they have the tag json:"-".  Those of other modules and of protobuf messages
+	// only cause a warning.
 	Snapshot() ([]byte, error)
 	// Restore replaces the state with one that Snapshot returned, perhaps on another machine.  It
 	// must not retain the slice, nor anything of the earlier state: [encoding/json.Unmarshal] keeps
 	// the entries of a map, so reset the object first.
+	//
+	// If an earlier build has saved the default JSON, Restore gets that as plain JSON: without the types
+	// of values in an any, and without the names of time zones.  An embedded pointer is a member with the
+	// name of its type, and a type that was saved by MarshalBinary is a string.
 	//
 	// The replica then calls Snapshot.  If that shows that Restore has kept old state or dropped
 	// some, [Serve] fails.  If the bytes may differ for another reason, it only logs a warning.

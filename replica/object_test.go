@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
+	"time"
 )
 
 type (
@@ -67,5 +68,22 @@ func TestReplicasCompareValuesAndNotPointers(t *testing.T) {
 	global := new(7)
 	if shared, copied := compared(global, global), compared(new(7), global); !bytes.Equal(shared, copied) {
 		t.Errorf("got %q and %q, want equal bytes", shared, copied)
+	}
+}
+
+func TestOwnRestoreReadsTheDefaultJSON(t *testing.T) {
+	t.Parallel()
+	type job struct {
+		Args map[string]any
+		Due  time.Time
+	}
+	saved := job{map[string]any{"copies": 3}, time.Unix(1e9, 0).In(time.FixedZone("CET", 3600))}
+	earlier, err := asObject(&saved)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got job
+	if _, err := transfer(t, earlier, inJSON(&got), 1, 2); err != nil || got.Args["copies"] != 3.0 || !got.Due.Equal(saved.Due) {
+		t.Errorf("got %v, %v, want %v", got, err, saved)
 	}
 }

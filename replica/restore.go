@@ -103,6 +103,13 @@ func (s *state) restoreSaved(snapshot []byte, isSameBuild bool) error {
 		}
 		return err
 	}
+	if !isSameBuild && jsonstate.IsSnapshot(snapshot) && !jsonstate.IsSnapshot(s.initial) {
+		var err error
+		if snapshot, err = jsonstate.Plain(snapshot); err != nil {
+			return fmt.Errorf("replica: a build without Snapshot has saved a state that Restore cannot be given: %w. "+
+				"The saved state is intact, so change that value with the earlier build", err)
+		}
+	}
 	if err := s.restoreObject(snapshot); err != nil {
 		return err
 	}

@@ -2,20 +2,28 @@ package replica
 
 import (
 	"encoding/json"
+	"log/slog"
 	"reflect"
+	"strings"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/jsonstate"
 )
 
 // checkOmittedFields returns an error if the object's own snapshot is its plain JSON, and that leaves fields out.
 // [state.verify] cannot notice this, because both snapshots that it compares lack those fields.
+// It only warns of fields that the program cannot export.
 func (s *state) checkOmittedFields() error {
 	if _, isJSON := s.object.(jsonObject); isJSON { // asObject has checked it.
 		return nil
 	}
-	omitted := jsonstate.OmittedFields(reflect.TypeOf(s.object))
-	if len(omitted) == 0 || !s.savesPlainJSON() || s.savesMoreOfSample() {
+	omitted, foreign := jsonstate.OmittedFields(reflect.TypeOf(s.object))
+	if len(omitted)+len(foreign) == 0 || !s.savesPlainJSON() || s.savesMoreOfSample() {
 		return nil
+	}
+	if len(foreign) > 0 {
+		s.logger.Warn("Snapshot returns the object's JSON, which leaves out unexported fields of other modules or of generated code. "+
+			"If they hold state, a restart loses it, so wrap their types in ones with MarshalJSON and UnmarshalJSON",
+			slog.String("fields", strings.Join(foreign, ", ")))
 	}
 	return jsonstate.OmissionError(omitted)
 }

@@ -2,6 +2,8 @@ package replica
 
 import (
 	"encoding/json"
+	"log/slog"
+	"net/url"
 	"strings"
 	"testing"
 )
@@ -79,5 +81,27 @@ func TestOmittedFieldsAreRefused(t *testing.T) {
 		if isRightlyAccepted := err == nil && tt.want == ""; !isRefused && !isRightlyAccepted {
 			t.Errorf("%s: got %v, want the fields %q", name, err, tt.want)
 		}
+	}
+}
+
+// message is like what protoc generates.
+type message struct{ sizeCache int32 }
+
+func (m *message) ProtoReflect() int32 { return m.sizeCache }
+
+type webhooks struct {
+	unrestorable
+	Targets []*url.URL
+	Last    *message
+}
+
+func (w *webhooks) Snapshot() ([]byte, error) { return json.Marshal(w) }
+
+func TestFieldsThatCannotBeExportedOnlyWarn(t *testing.T) {
+	t.Parallel()
+	var logged strings.Builder
+	err := newState(&webhooks{}, nil, slog.New(slog.NewTextHandler(&logged, nil))).checkOmittedFields()
+	if log := logged.String(); err != nil || !strings.Contains(log, "Targets[].User.username") || !strings.Contains(log, "Last.sizeCache") {
+		t.Errorf("got %v and the log %q, want only a warning", err, log)
 	}
 }

@@ -115,12 +115,17 @@ func (d *decoder) parse(l *layout, raw []byte, v reflect.Value) error {
 	switch {
 	case l.form == formScalar:
 		return parseScalar(raw, v)
+	case l.form == formRaw:
+		v.SetBytes(parseRaw(raw, d.isPlain))
+		return nil
 	case l.form == formOwn:
 		return d.parseOwn(raw, v)
 	case raw[0] != '"':
 		return errMismatch
 	case l.form == formBytes:
 		return parseBytes(unquote(raw), v)
+	case l.form == formBinary:
+		return parseBinary(unquote(raw), v)
 	case l.form == formTime:
 		return d.parseTime(string(unquote(raw)), v)
 	case l.form == formText:
@@ -139,9 +144,9 @@ func (d *decoder) parse(l *layout, raw []byte, v reflect.Value) error {
 	return inner.end()
 }
 
-// drop records the loss of a value, unless it is zero.
+// drop records the loss of the value that was just read, unless it is zero.
 func (d *decoder) drop(raw []byte, cause string) {
-	if !isZero(raw, d.isPlain) {
+	if !d.isZero(raw) {
 		d.losses.add(d.path, cause)
 	}
 }

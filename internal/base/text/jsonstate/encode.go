@@ -53,6 +53,10 @@ func (e *encoder) write(l *layout, v reflect.Value) (err error) {
 		e.b, err = appendTime(e.b, v)
 	case formOwn:
 		e.b, err = appendOwn(e.b, v)
+	case formBinary:
+		e.b, err = appendBinary(e.b, v)
+	case formRaw:
+		e.b = appendRaw(e.b, v.Bytes(), e.depth)
 	case formText:
 		e.b, err = appendText(e.b, v)
 	case formQuoted:
@@ -113,8 +117,12 @@ func (e *encoder) writeStruct(l *layout, v reflect.Value) error {
 			e.b = append(e.b, ',')
 		}
 		e.b = append(e.b, m.prefix...)
+		start := len(e.b)
 		if err := e.write(m.layout, fieldOf(v, m.index)); err != nil {
 			return inField(m.key, err)
+		}
+		if m.zero != nil && bytes.Equal(e.b[start:], m.zero) {
+			e.b = append(e.b, zeroMark)
 		}
 	}
 	e.b = append(e.b, '}')

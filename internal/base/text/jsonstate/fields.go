@@ -5,8 +5,8 @@ import (
 	"encoding"
 	"encoding/json/v2"
 	"fmt"
-	"log/slog"
 	"reflect"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -17,14 +17,32 @@ import (
 // does not write: unexported fields, and fields that lose a name conflict.  It skips fields with the
 // tag json:"-", types that marshal themselves, and the content of interfaces.  A type that occurs in
 // several places is reported only for the first.
-func OmittedFields(t reflect.Type) []string {
+//
+// foreign has the fields that the program cannot export, because another module or a generator declares them.
+func OmittedFields(t reflect.Type) (own, foreign []string) {
 	w := walker{seen: map[value]bool{}}
 	w.walk(value{t, false}, "")
-	for i, path := range w.omitted {
-		w.omitted[i] = strings.TrimPrefix(path, ".")
+	for _, path := range slices.Concat(w.omitted, w.foreign) {
+		own = append(own, strings.TrimPrefix(path, "."))
 	}
-	return w.omitted
+	return slices.Clip(own[:len(w.omitted)]), own[len(w.omitted):]
 }
+
+// isForeign reports whether the author of the program cannot change the fields of a struct.
+func isForeign(t reflect.Type) bool {
+	if _, isProtobuf := reflect.PointerTo(t).MethodByName("ProtoReflect"); isProtobuf {
+		return true
+	}
+	path := t.PkgPath()
+	return path != "" && path != "main" && !strings.HasPrefix(path+"/", mainModule()+"/")
+}
+
+var mainModule = sync.OnceValue(func() string {
+	if info, ok := debug.ReadBuildInfo(); ok {
+		return info.Main.Path
+	}
+	return ""
+})
 
 // OmissionError returns the error for a state that leaves out the given fields, or nil if there are none.
 func OmissionError(paths []string) error {
@@ -73,6 +91,7 @@ func (v value) indirect() value {
 type walker struct {
 	seen    map[value]bool
 	omitted []string
+	foreign []string
 }
 
 func (w *walker) walk(v value, path string) {
@@ -81,7 +100,8 @@ func (w *walker) walk(v value, path string) {
 	}
 	w.seen[v] = true
 	if v.marshalsItself() {
-		w.omitted = append(w.omitted, hiddenByEmbedded(v.indirect().Type, path)...)
+		t := v.indirect().Type
+		w.omit(isForeign(t), hiddenByEmbedded(t, path)...)
 		return
 	}
 	switch v.Kind() {
@@ -98,11 +118,19 @@ func (w *walker) walk(v value, path string) {
 		fields.add(v, path, nil, nil)
 		for _, f := range fields.found {
 			if fields.omits(f) {
-				w.omitted = append(w.omitted, f.path)
+				w.omit(f.isForeign(), f.path)
 			} else {
 				w.walk(f.value, f.path)
 			}
 		}
+	}
+}
+
+func (w *walker) omit(isForeign bool, paths ...string) {
+	if isForeign {
+		w.foreign = append(w.foreign, paths...)
+	} else {
+		w.omitted = append(w.omitted, paths...)
 	}
 }
 
@@ -118,7 +146,11 @@ type field struct {
 	index             []int
 	options           []string // those of the tag
 	isEmbeddedPointer bool
+	owner             reflect.Type // the struct that declares it
 }
+
+// isForeign reports whether a field is unexported, and the program cannot change that.
+func (f field) isForeign() bool { return f.key == "" && isForeign(f.owner) }
 
 func (f field) hasOption(name string) bool { return slices.Contains(f.options, name) }
 
@@ -151,7 +183,7 @@ func (fl *flattener) add(v value, path string, index []int, outer []reflect.Type
 		name, options, _ := strings.Cut(declared.Tag.Get("json"), ",")
 		f := field{
 			value: value{declared.Type, v.isAddressable}, path: path + "." + declared.Name, depth: len(outer), isTagged: name != "",
-			name: declared.Name, index: index, options: strings.Split(options, ","),
+			name: declared.Name, owner: v.Type, index: index, options: strings.Split(options, ","),
 		}
 		inner := f.value.indirect()
 		isEmbedded := declared.Anonymous || declared.IsExported() && f.hasOption("embed")
@@ -201,8 +233,10 @@ func holdsNoData(t reflect.Type) bool {
 		t = t.Elem()
 	}
 	switch t.PkgPath() {
-	case "context", "log", "log/slog":
-		return t != reflect.TypeFor[slog.Level]()
+	case "context", "log":
+		return true
+	case "log/slog": // Its attributes, records and levels are data.
+		return strings.Contains(t.Name(), "Handler") || slices.Contains([]string{"Logger", "LevelVar", "Leveler"}, t.Name())
 	case "sync":
 		return t != reflect.TypeFor[sync.Map]()
 	case "time":

@@ -106,7 +106,8 @@ func TestOmittedFields(t *testing.T) {
 			_      int
 		}{}, ""},
 	} {
-		if got := strings.Join(OmittedFields(reflect.TypeOf(tt.object)), " "); got != tt.want {
+		own, foreign := OmittedFields(reflect.TypeOf(tt.object))
+		if got := strings.Join(append(own, foreign...), " "); got != tt.want {
 			t.Errorf("%s: got %q, want %q", name, got, tt.want)
 		}
 	}

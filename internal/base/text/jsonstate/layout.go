@@ -3,9 +3,11 @@ package jsonstate
 import (
 	"cmp"
 	"encoding"
+	"encoding/json/jsontext"
 	"encoding/json/v2"
 	"errors"
 	"fmt"
+	"math/big"
 	"reflect"
 	"slices"
 	"strings"
@@ -20,6 +22,8 @@ const (
 	formBytes
 	formTime
 	formOwn    // by its own marshaler
+	formBinary // by its MarshalBinary, in a string
+	formRaw    // a jsontext.Value
 	formText   // a map key, by its MarshalText
 	formQuoted // the JSON of elem in a string, for a map key or the option "string"
 	formStruct
@@ -44,6 +48,7 @@ type member struct {
 	field
 	layout *layout
 	prefix []byte // the quoted key and a colon
+	zero   []byte // the JSON of the zero value, if that needs a zeroMark
 }
 
 // layouts has the layouts of the types in one object, and what is wrong with them.
@@ -73,6 +78,10 @@ func (ls *layouts) of(t reflect.Type, path string) *layout {
 	switch kind := t.Kind(); {
 	case t == reflect.TypeFor[time.Time]():
 		l.form = formTime
+	case t == reflect.TypeFor[jsontext.Value]():
+		l.form = formRaw
+	case t == reflect.TypeFor[big.Float]():
+		ls.refuse(path, "the precision of a big.Float")
 	case hasOwnMethods(t):
 		l.form = formOwn
 		ls.omitted = append(ls.omitted, hiddenByEmbedded(t, path)...)
@@ -87,6 +96,8 @@ func (ls *layouts) of(t reflect.Type, path string) *layout {
 		l.form, l.key, l.elem = formMap, ls.ofKey(t.Key(), path), ls.of(t.Elem(), path+"[]")
 	case kind == reflect.Pointer:
 		l.form, l.elem = formPointer, ls.of(t.Elem(), path)
+	case kind == reflect.Struct && needsBinary(t):
+		l.form = formBinary
 	case kind == reflect.Struct:
 		l.form = formStruct
 		ls.addMembers(l, path)
@@ -101,8 +112,11 @@ func (ls *layouts) of(t reflect.Type, path string) *layout {
 func (ls *layouts) refuse(path, what string) {
 	ls.problems = append(ls.problems, fmt.Errorf(
 		`%s has %s, which JSON cannot restore: change its type, tag it json:"-" if it holds no state, or write Snapshot and Restore`,
-		cmp.Or(strings.TrimPrefix(path, "."), "the object"), what))
+		nameOf(path), what))
 }
+
+// nameOf returns a path as errors have it.
+func nameOf(path string) string { return cmp.Or(strings.TrimPrefix(path, "."), "the object") }
 
 func (ls *layouts) addMembers(l *layout, path string) {
 	l.named = map[string]*member{}
@@ -110,14 +124,21 @@ func (ls *layouts) addMembers(l *layout, path string) {
 	fields.add(value{l.Type, true}, path, nil, nil)
 	l.kept = fields.skipped
 	for _, f := range fields.found {
+		if f.isForeign() {
+			ls.problems = append(ls.problems, fmt.Errorf(`%s has a %s, whose unexported fields JSON leaves out: wrap it in a type `+
+				`with MarshalJSON and UnmarshalJSON, tag it json:"-" if it holds no state, or write Snapshot and Restore`,
+				nameOf(strings.TrimSuffix(f.path, "."+f.name)), f.owner))
+			return
+		}
 		if fields.omits(f) {
 			ls.omitted = append(ls.omitted, f.path)
 			continue
 		}
-		m := member{f, ls.of(f.value.Type, f.path), append(appendString(nil, f.key), ':')}
+		m := member{f, ls.of(f.value.Type, f.path), append(appendString(nil, f.key), ':'), nil}
 		if f.hasOption("string") {
 			m.layout = m.layout.stringified()
 		}
+		m.zero = ls.obscureZero(m.layout)
 		l.members = append(l.members, m)
 		ls.inline[f.value.Type] = true
 	}

@@ -5,6 +5,7 @@ import (
 	"encoding/json/jsontext"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -68,6 +69,29 @@ func pathOf(keys []string) string {
 // zeroTime is the JSON of a zero time.Time.
 const zeroTime = "0001-01-01T00:00:00Z"
 
+// zeroMark follows a field that has the zero value of its type, if its JSON does not show that.  A build that lacks
+// the field does not know the type.
+const zeroMark = '\t'
+
+// obscureZero returns the JSON of a type's zero value if that needs a zeroMark, or else nil.
+func (ls *layouts) obscureZero(l *layout) []byte {
+	if l.form == formStruct { // Its fields have their own marks.
+		return nil
+	}
+	defer func() { _ = recover() }() // A marshaler may panic for a zero value.
+	e := encoder{layouts: ls, sharing: new(sharing)}
+	if e.write(l, reflect.New(l.Type).Elem()) != nil || isZero(e.b, false) {
+		return nil
+	}
+	return e.b
+}
+
+// isZero reports whether the value that was just read is zero.
+func (d *decoder) isZero(raw []byte) bool {
+	isMarked := !d.isPlain && bytes.HasPrefix(d.data[d.tokens.InputOffset():], []byte{zeroMark})
+	return isMarked || isZero(raw, d.isPlain)
+}
+
 // isZero reports whether a stored value is zero or empty, or a struct of such values.  A map with entries is not,
 // since its keys are data.  json.Marshal writes maps and structs alike, so no object with members of its is zero.
 func isZero(raw []byte, isPlain bool) bool {
@@ -93,7 +117,7 @@ func hasOnlyZeros(object jsontext.Value) bool {
 	d := newDecoder(nil, object)
 	for d.skipToken(); d.more(); {
 		d.next() // the key
-		if !isZero(d.next(), false) {
+		if !d.isZero(d.next()) {
 			return false
 		}
 	}

@@ -111,3 +111,46 @@ func lendsMarshaler(f reflect.StructField, t reflect.Type) bool {
 	part, partErr := marshalOwn(inner.Elem())
 	return wholeErr == nil && partErr == nil && bytes.Equal(whole, part)
 }
+
+type binaryValue interface {
+	encoding.BinaryMarshaler
+	encoding.BinaryUnmarshaler
+}
+
+// needsBinary reports whether a struct can be saved only by its MarshalBinary, as a url.URL can.
+func needsBinary(t reflect.Type) bool {
+	if !reflect.PointerTo(t).Implements(reflect.TypeFor[binaryValue]()) {
+		return false
+	}
+	for f := range t.Fields() {
+		if f.Anonymous && (f.Type.Implements(reflect.TypeFor[encoding.BinaryMarshaler]()) ||
+			reflect.PointerTo(f.Type).Implements(reflect.TypeFor[encoding.BinaryMarshaler]())) {
+			return false // The methods may save only this field.
+		}
+	}
+	own, foreign := OmittedFields(t)
+	return len(own)+len(foreign) > 0
+}
+
+// appendBinary reads its result back, as appendOwn does.
+func appendBinary(b []byte, v reflect.Value) ([]byte, error) {
+	if v.IsZero() {
+		return append(b, `""`...), nil
+	}
+	data, err := v.Addr().Interface().(binaryValue).MarshalBinary()
+	if err == nil {
+		err = parseBinary(data, reflect.New(v.Type()).Elem())
+	}
+	if err != nil {
+		return b, fmt.Errorf("the methods of %s cannot save and restore a value: %w", v.Type(), err)
+	}
+	return appendString(b, string(data)), nil
+}
+
+func parseBinary(data []byte, v reflect.Value) (err error) {
+	restored := reflect.New(v.Type())
+	if len(data) > 0 {
+		err = restored.Interface().(binaryValue).UnmarshalBinary(bytes.Clone(data))
+	}
+	return setUnless(err, v.Set, restored.Elem())
+}

@@ -180,6 +180,9 @@ func parseBytes(text []byte, v reflect.Value) error {
 // withOffsetSeconds is for the zones of the nineteenth century and before, whose offsets RFC 3339 would round.
 const withOffsetSeconds = time.RFC3339Nano + ":00"
 
+// zoneStart is the bracket before the name of a zone.  No other string has it as an escape.
+const zoneStart = `\u005b`
+
 func appendTime(b []byte, v reflect.Value) ([]byte, error) {
 	t, _ := reflect.TypeAssert[time.Time](v)
 	_, offset := t.Zone()
@@ -192,7 +195,8 @@ func appendTime(b []byte, v reflect.Value) ([]byte, error) {
 		format = withOffsetSeconds
 	}
 	if zone := t.Location().String(); zone != "" && zone != "UTC" && t.Location() != time.Local {
-		return appendString(b, t.Format(format)+"["+zone+"]"), nil
+		b = append(t.AppendFormat(append(b, '"'), format), zoneStart...)
+		return append(b, appendString(nil, zone+"]")[1:]...), nil
 	}
 	return append(t.AppendFormat(append(b, '"'), format), '"'), nil
 }

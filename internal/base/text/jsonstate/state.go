@@ -10,10 +10,12 @@
 //   - A time in a named zone ends with that name in brackets, as in RFC 9557.
 //   - In an any, an integer is an int64, and a float64 has a point or an exponent.  Types that JSON lacks are written
 //     as {"go:TYPE":VALUE}.
+//   - A json.RawMessage keeps its bytes, if necessary as {"go:raw":STRING}.
+//   - A struct that only its MarshalBinary can save is a string of those bytes.
 //
-// White space carries what only this package needs, so that a program's own Restore can read the rest with
-// json.Unmarshal.  A snapshot begins with a tab, a map with entries begins with a space, and sharing.go describes
-// the end of a snapshot.
+// White space carries what only this package needs.  A snapshot begins with a tab, a map with entries begins with a
+// space, a tab follows a zero value that does not look like one, and sharing.go describes the end of a snapshot.
+// [Plain] converts a snapshot for a program's own Restore.
 //
 // Stored data: logs hold snapshots in this format.
 package jsonstate
@@ -45,10 +47,11 @@ func New(object any) (*State, error) {
 	}
 	s := &State{pointer: pointer, layouts: newLayouts()}
 	s.root = s.layouts.of(pointer.Type(), "")
+	s.layouts.refuseLostHandles(s.root, pointer, "", map[any]bool{})
 	if err := s.layouts.err(); err != nil {
 		return nil, err
 	}
-	if s.root.elem.form == formOwn { // A new value would lack the handles, and UnmarshalJSON may keep old entries.
+	if form := s.root.elem.form; form == formOwn || form == formBinary { // A new value would lack the handles, and UnmarshalJSON may keep old entries.
 		return nil, fmt.Errorf("%T marshals itself, so only it knows which fields to reset: give it the methods Snapshot and Restore", object)
 	}
 	var err error

@@ -14,6 +14,7 @@ import (
 	randv1 "math/rand"
 	"math/rand/v2"
 	"net/netip"
+	"net/url"
 	"reflect"
 	"strings"
 	"sync"
@@ -369,6 +370,16 @@ func TestRefusals(t *testing.T) {
 		}{}, "leaves out left.ID, right.ID, so"},
 		{&struct{ Out io.Writer }{}, "Out has a value of type io.Writer"},
 		{&struct{ Seen map[*Base]bool }{}, "Seen has keys of type *jsonstate.Base"},
+		{&struct{ Sum *big.Float }{}, "Sum has the precision of a big.Float"},
+		{&struct{ Text *strings.Builder }{}, "Text has a strings.Builder, whose unexported fields JSON leaves out: wrap it"},
+		{&struct{ Attrs []slog.Attr }{}, "Attrs[].Value has a slog.Value"},
+		{&struct{ Link struct{ url.URL } }{}, "Link.URL.User has a url.Userinfo"},
+		{&struct{ Rules []struct{ Check func() } }{}, "Rules[].Check is a func(), which is not saved"},
+		{&struct {
+			Jobs map[int]*struct{ done chan int }
+		}{}, "Jobs[].done is a chan int"},
+		{&struct{ Later *struct{ Lock *sync.Mutex } }{}, "Later.Lock is a *sync.Mutex"},
+		{&url.URL{}, "give it the methods Snapshot and Restore"},
 		{&trimmed{}, "give it the methods Snapshot and Restore"},
 		{&struct{ A struct{ B any } }{struct{ B any }{Base{}}}, "A.B: an any holds a jsonstate.Base"},
 		{cycle, "Next.Next: a *jsonstate.node is part of a cycle"},
@@ -384,6 +395,79 @@ func TestRefusals(t *testing.T) {
 	} {
 		if _, err := New(tt.object); err == nil || !strings.Contains(err.Error(), tt.want) {
 			t.Errorf("%T: got %v, want %q", tt.object, err, tt.want)
+		}
+	}
+}
+
+func TestHandlesThatARestoreKeeps(t *testing.T) {
+	t.Parallel()
+	type part struct{ OnChange func() }
+	type row struct {
+		sync.Mutex
+		Cache func() `json:"-"`
+	}
+	type object struct {
+		Part  *part
+		Hooks []func()
+		Rows  []row
+	}
+	live := &object{Part: &part{func() {}}, Hooks: make([]func(), 1)}
+	if copyOf(t, &object{Part: &part{}}, live); live.Part.OnChange == nil || len(live.Hooks) != 1 {
+		t.Errorf("got %+v", live)
+	}
+}
+
+func TestURLsAndRawMessagesAreKept(t *testing.T) {
+	t.Parallel()
+	type object struct {
+		Hook *url.URL
+		None url.URL
+		Raw  []json.RawMessage
+	}
+	hook, _ := url.Parse("https://ann:secret@example.com/a%2Fb?x=1&y#z")
+	saved := object{Hook: hook, Raw: []json.RawMessage{nil, {}}}
+	for _, raw := range []string{`{"a": "x&y"}`, "null", "1\n", " 1", "{", "\"\xff\"", `{"go:raw":"a"}`, strings.Repeat("[", 9999) + strings.Repeat("]", 9999)} {
+		saved.Raw = append(saved.Raw, json.RawMessage(raw))
+	}
+	if got := copyOf(t, &saved, new(object)); !reflect.DeepEqual(*got, saved) {
+		t.Errorf("got %.500s", fmt.Sprint(*got))
+	}
+	var got object
+	if restore(t, mustNew(t, &got), []byte(`{"Raw":[{"go:raw":"a"}]}`)); string(got.Raw[0]) != `{"go:raw":"a"}` {
+		t.Errorf("got %s from plain JSON", got.Raw)
+	}
+}
+
+func TestZeroValuesAreNoLoss(t *testing.T) {
+	t.Parallel()
+	type added struct {
+		Level slog.Level
+		Hash  [2]byte
+		Count int `json:",string"`
+		Inner struct{ Level slog.Level }
+		Code  string
+	}
+	for saved, want := range map[added]string{{}: "", {Level: 4, Hash: [2]byte{0, 1}, Code: "0"}: "Code Hash Level"} {
+		if got := restore(t, mustNew(t, new(Base)), snapshotOf(t, &saved)); got != want {
+			t.Errorf("%+v: got the losses %q, want %q", saved, got, want)
+		}
+	}
+}
+
+func TestPlain(t *testing.T) {
+	t.Parallel()
+	at := time.Date(2027, 1, 8, 12, 0, 0, 0, time.FixedZone("CET", 3600))
+	saved := []any{3, at, []int{1}, map[string]any{"go:int": uint8(1)}, "2027-01-08T12:00:00Z[CET]", `1\u005b`, []any{}}
+	want, _ := json.Marshal(saved)
+	if got, err := Plain(snapshotOf(t, &saved)); !bytes.Equal(got, want) {
+		t.Errorf("got %s, %v, want %s", got, err, want)
+	}
+	if got, err := Plain(snapshotOf(t, &[]json.RawMessage{{}, []byte(`{"go:int":1}`)})); string(got) != `[null,{"go:int":1}]` {
+		t.Errorf("got %s, %v", got, err)
+	}
+	for _, v := range []any{"\xff", math.NaN(), []float32{float32(math.Inf(1))}, 1i} {
+		if got, err := Plain(snapshotOf(t, &v)); err == nil {
+			t.Errorf("%v: got %s, want an error", v, got)
 		}
 	}
 }

@@ -1,0 +1,32 @@
+package jsonstate
+
+import (
+	"bytes"
+	"encoding/json/jsontext"
+)
+
+// rawTag begins a jsontext.Value that is written as a string, because it would not be read back as it is.
+const rawTag = `{"` + typeTag + `raw":`
+
+// appendRaw appends the exact bytes of a jsontext.Value, which lies at the given depth.
+func appendRaw(b []byte, raw jsontext.Value, depth int) []byte {
+	if raw == nil {
+		return append(b, "null"...)
+	}
+	mayBeDeep := depth+bytes.Count(raw, []byte("["))+bytes.Count(raw, []byte("{")) > maxDepth
+	isAmbiguous := string(raw) == "null" || bytes.Contains(raw, []byte(`{"`+typeTag)) || bytes.Contains(raw, []byte(zoneStart))
+	if mayBeDeep || isAmbiguous || len(bytes.Trim(raw, whiteSpace)) < len(raw) || !raw.IsValid() {
+		return append(appendString(append(b, rawTag...), string(raw)), '}')
+	}
+	return append(b, raw...)
+}
+
+// parseRaw returns the content of a stored jsontext.Value in a new slice.
+func parseRaw(stored []byte, isPlain bool) []byte {
+	if quoted, ok := bytes.CutPrefix(stored, []byte(rawTag)); ok && !isPlain {
+		if text := newDecoder(nil, quoted).next(); text[0] == '"' {
+			stored = unquote(text)
+		}
+	}
+	return append([]byte{}, stored...)
+}
