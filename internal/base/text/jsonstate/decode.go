@@ -231,7 +231,9 @@ func (d *decoder) readStruct(l *layout, v reflect.Value) {
 	if d.isPlain {
 		l.clearOmittable(v)
 	}
-	found, wasMap := 0, !d.isPlain && bytes.HasPrefix(d.rest(), []byte("{ "))
+	text := d.rest()
+	var unknown []string
+	found, wasMap := 0, !d.isPlain && bytes.HasPrefix(text, []byte("{ "))
 	for d.skipToken(); d.more(); {
 		key := unquote(d.next())
 		m, owner := l.named[string(key)], v
@@ -250,12 +252,37 @@ func (d *decoder) readStruct(l *layout, v reflect.Value) {
 			d.next()
 			d.losses.add(d.path, "a stored map does not fit the type "+l.Type.String())
 		default:
-			d.path = append(d.path, string(key))
+			d.path, unknown = append(d.path, string(key)), append(unknown, string(key))
 			d.drop(d.next(), "this build has no such field")
 		}
 		d.path = d.path[:outer]
 	}
-	d.isIncomplete = d.isIncomplete || found < len(l.members)
+	if found < len(l.members) {
+		d.isIncomplete = true
+		if len(unknown) > 0 && !v.IsZero() {
+			d.findRenamed(l, v, text, unknown)
+		}
+	}
+}
+
+// findRenamed records the loss of a stored zero that has no field, if it fits a new field whose initial value is not
+// zero.  That may be the same field under another name.  text begins with the object that was read into v.
+func (d *decoder) findRenamed(l *layout, v reflect.Value, text []byte, unknown []string) {
+	stored, again := map[string][]byte{}, newDecoder(nil, text)
+	for again.skipToken(); again.more(); {
+		key := string(unquote(again.next()))
+		stored[key] = again.next()
+	}
+	for _, m := range l.members {
+		if m.layout.form != formScalar || stored[m.key] != nil || fieldOf(v, m.index).IsZero() {
+			continue
+		}
+		for _, key := range unknown {
+			if parseScalar(stored[key], reflect.New(m.layout.Type).Elem()) == nil {
+				d.losses.add(append(d.path, key), "this build has no such field, and if it is now "+m.key+", the initial value would replace it")
+			}
+		}
+	}
 }
 
 // clearOmittable zeroes the fields that json.Marshal leaves out when they are zero.  They are not new, so they must

@@ -471,3 +471,13 @@ func TestPlain(t *testing.T) {
 		}
 	}
 }
+
+func TestRenamedZeroDoesNotBecomeTheInitialValue(t *testing.T) {
+	t.Parallel()
+	type flight struct{ Left, Rows int }
+	for stored, want := range map[string]string{`{"Seats":0,"Rows":1}`: "Seats", `{"Seats":0,"Left":1}`: "", `{"Note":"","Rows":1}`: ""} {
+		if got := restore(t, mustNew(t, &flight{Left: 60}), []byte(marker+stored)); got != want {
+			t.Errorf("%s: got the losses %q, want %q", stored, got, want)
+		}
+	}
+}
