@@ -72,8 +72,8 @@ func TestOrderOfAListIsNoLoss(t *testing.T) {
 		return json.Marshal(slices.Concat(orders[n:], orders[:n]))
 	}, inJSON(&orders).Restore}
 	const stored = `[{"ID":0,"Paid":true,"Tags":["a","b"]},{"ID":1,"Paid":false,"Note":"?"},{"ID":2,"Tags":["c"]}]`
-	for range 3 {
-		turns++
+	for first := range 3 {
+		turns = first
 		if _, err := transfer(t, stores(strings.Replace(stored, "?", "", 1)), shuffling, 1, 2); err != nil {
 			t.Error(err)
 		}
