@@ -86,12 +86,19 @@ const (
 // Unless the object is an [Object], it must be a pointer, and its state is its JSON.  That has every
 // exported field, in spite of omitempty and omitzero.  It also keeps what [encoding/json] would alter:
 // nil and empty values, invalid UTF-8, NaN, time zones, and pointers or maps that share a target.
-// Slices are saved as copies, and times without their monotonic reading.
+// Slices are saved as copies, and times without their monotonic reading.  A json.RawMessage keeps its
+// bytes, and a struct such as url.URL is saved by its MarshalBinary.
 //
 // Fields with the tag json:"-" are not saved, nor are locks, functions, channels, timers, contexts and
-// loggers.  A restore leaves them alone, except that they become zero in the elements of a slice and
-// inside a type with its own marshaler.  It does not rebuild an index in such a field.  Any other
-// field that would be left out, such as an unexported one, makes Serve fail at once.
+// loggers.  A restore leaves them alone in the structs that the object has from its start.  They become
+// zero in slices, in values that a restore creates, and inside a type with its own marshaler.  So in
+// slices, in maps and behind pointers that begin as nil, all but locks need that tag.  A restore does
+// not rebuild an index in such a field.
+//
+// Any other field that would be left out, such as an unexported one, makes Serve fail at once, and so
+// does a big.Float.  Give such a type a wrapper with MarshalJSON and UnmarshalJSON, or write Snapshot
+// and Restore.  If you add those two later, Restore gets the stored state as plain JSON, without the
+// names of time zones and the types of the values in an any.
 //
 // A state cannot be saved if it has a cycle, a pointer to one of its own fields or elements, a pointer
 // to a nil map or slice, or a value that its own unmarshaler rejects.  An any may hold Go's basic types,
@@ -109,6 +116,7 @@ const (
 //
 // A replica whose build would drop stored values that are not zero stays in the group as unready, and
 // does not serve.  That happens if a field was removed or renamed, or has a type that they do not fit.
+// A stored zero counts too if its field may have been renamed to one with another initial value.
 // Its reason names the setting that accepts the loss, such as
 // PCLUSTER_ACCEPT_LOSS=bank:Notes,bank:Accounts.Limit.  Each item has the object's name and the JSON keys
 // that lead to a field, without the keys of maps and the indexes of slices.
