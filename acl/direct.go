@@ -5,12 +5,13 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/auth"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/servedcall"
 )
 
 // The handshake annotations of a connection that is made on behalf of another client.
 const (
-	forwarded = "PCFW" // set by a node that forwards calls: the client's address
-	calledAs  = "PCAS" // set by an HTTP gateway: the name by which clients call the object
+	forwarded = servedcall.ForwardedAnnotation // set by a node that forwards calls: the client's address
+	calledAs  = "PCAS"                         // set by an HTTP gateway: the name by which clients call the object
 )
 
 // Direct returns a check for [core.DaemonOptions].ValidateHandshake that refuses connections made

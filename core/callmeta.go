@@ -7,6 +7,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/callmeta"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/once"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/servedcall"
 )
 
 // callMeta is the metadata of an outgoing call, with the methods that need the wire format.
@@ -109,7 +110,7 @@ func (v *callMeta) fitsPacked() bool {
 // annotationForwarded marks the CONNECT of a daemon that forwards calls.  Its data is the client's
 // address.  The receiver does not forward again, which prevents loops.  In CONNECTOK it is empty, and
 // tells the client that its calls run elsewhere.
-const annotationForwarded = "PCFW"
+const annotationForwarded = servedcall.ForwardedAnnotation
 
 // isUserAnnotation reports whether a program may annotate a reply with an id: it has four ASCII
 // characters, and core does not send it itself.

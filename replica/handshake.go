@@ -2,21 +2,18 @@ package replica
 
 import (
 	"context"
-	"fmt"
+	"errors"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/builds"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/errcode"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/servedcall"
 )
 
-// How long a handshake waits for a takeover.
-const (
-	// nativePatience is for the clients of this project, which try again.  It is shorter than the timeout of a probe, which
-	// nodes of 0.10 do not mark.
-	nativePatience = 500 * time.Millisecond
-	stockPatience  = 8 * time.Second // shorter than a daemon's default timeout for the handshake
-)
+// handshakePatience is how long a handshake waits for a takeover.  It is shorter than the timeout of a probe, which nodes
+// of 0.10 do not mark.
+const handshakePatience = 500 * time.Millisecond
 
 type validator = func(ctx context.Context, handshake any) (any, error)
 
@@ -24,9 +21,8 @@ type validator = func(ctx context.Context, handshake any) (any, error)
 // sender of a one-way call would not learn that the call was refused, but it notices a refused connection.
 func admitting(e engine, validate validator) validator {
 	return func(ctx context.Context, handshake any) (any, error) {
-		if err := awaitAdmission(ctx, e); err != nil {
-			// Clients of all releases try again after this reason, and the nodes take it as a sign of life.
-			return nil, fmt.Errorf("%s: this replica does not serve: %v", errcode.ReasonFull, err)
+		if !admits(ctx, e) {
+			return nil, refusalOf(e.standing())
 		}
 		if validate == nil {
 			return "hello", nil // Pyro's default answer
@@ -35,16 +31,27 @@ func admitting(e engine, validate validator) validator {
 	}
 }
 
-func awaitAdmission(ctx context.Context, e engine) error {
-	annotations := core.CallInfoFrom(ctx).Annotations
-	if _, isProbe := annotations[servedcall.ProbeAnnotation]; isProbe || e.standing().Build == "" {
-		return nil
+func admits(ctx context.Context, e engine) bool {
+	has := func(annotation string) bool {
+		_, ok := core.CallInfoFrom(ctx).Annotations[annotation]
+		return ok
 	}
-	patience := stockPatience
-	if _, isNative := annotations[servedcall.AbilitiesAnnotation]; isNative {
-		patience = nativePatience
+	if has(servedcall.ProbeAnnotation) || e.standing().Build == "" {
+		return true
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, patience, errTakingOver)
+	waiting, cancel := context.WithTimeout(ctx, handshakePatience)
 	defer cancel()
-	return e.admit(ctx)
+	err := e.admit(waiting)
+	// A stock client would not try again, or behind a node not for long.  So its calls wait for the takeover instead.
+	isStock := !has(servedcall.AbilitiesAnnotation) || has(servedcall.ForwardedAnnotation)
+	return err == nil || (isStock && err == context.DeadlineExceeded)
+}
+
+// refusalOf returns the reason for a client, which is not yet authenticated and so gets no details.  Clients of all releases
+// try again after its first part, and the nodes take that as a sign of life.
+func refusalOf(s builds.Standing) error {
+	if s.IsBlocked() {
+		return errors.New(errcode.ReasonFull + `: this replica is blocked, and "pyro-cluster status" says why`)
+	}
+	return errors.New(errcode.ReasonFull + ": this replica is a standby")
 }

@@ -13,7 +13,6 @@ import (
 // What callers get from a replica whose build does not run the log.  These errors make them fail over.
 var (
 	errOtherBuild = python.ConnectionClosedError.New("the replica is a standby, and another build serves")
-	errTakingOver = python.ConnectionClosedError.New("the replica is still taking over from another build")
 	errHandover   = python.ConnectionClosedError.New("the replica's build has handed over")
 )
 

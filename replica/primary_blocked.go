@@ -88,7 +88,9 @@ func (p *primary) followFitness(ctx context.Context) error {
 			err = p.checkQuietly()
 		}
 		p.exit()
-		if err != nil && err != errGap { // The whole state that follows a gap may not have arrived yet.
+		// The whole state that follows a gap may not have arrived yet.  A replica that is not blocked fails only at its turn,
+		// since the state may be readable again by then.
+		if err != nil && err != errGap && p.loss.Load() != nil {
 			return err
 		}
 	}

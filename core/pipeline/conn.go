@@ -28,12 +28,13 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/callmeta"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/errcode"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/once"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/servedcall"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/tcpdial"
 )
 
 // annotationForwarded marks the CONNECT of a node that forwards calls.  The receiver does not
 // forward again, which prevents loops.
-const annotationForwarded = "PCFW"
+const annotationForwarded = servedcall.ForwardedAnnotation
 
 // defaultKeepaliveTimeout is the default timeout for a server that accepts none of the data sent to it.
 const defaultKeepaliveTimeout = time.Minute

@@ -14,6 +14,9 @@ const CutOffAnnotation = "PCCO"
 // AbilitiesAnnotation in CONNECT shows that the client belongs to this project.
 const AbilitiesAnnotation = "PCAB"
 
+// ForwardedAnnotation in CONNECT shows that a node connects on behalf of its own client.
+const ForwardedAnnotation = "PCFW"
+
 // ProbeAnnotation in CONNECT declares that the client only checks the server, and will call no method.
 const ProbeAnnotation = "PCPB"
 
