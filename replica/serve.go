@@ -87,7 +87,7 @@ const (
 // exported field, in spite of omitempty and omitzero.  It also keeps what [encoding/json] would alter:
 // nil and empty values, invalid UTF-8, NaN, time zones, and pointers or maps that share a target.
 // Slices are saved as copies, and times without their monotonic reading.  A json.RawMessage keeps its
-// bytes, and a struct such as url.URL is saved by its MarshalBinary.
+// bytes, and a library's struct such as url.URL is saved by its MarshalBinary, which may normalize it.
 //
 // Fields with the tag json:"-" are not saved, nor are locks, functions, channels, timers, contexts and
 // loggers.  A restore leaves them alone in the structs that the object has from its start.  They become

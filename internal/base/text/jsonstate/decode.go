@@ -18,6 +18,7 @@ type decoder struct {
 	data    []byte
 	tokens  *jsontext.Decoder
 	err     error // the first error of syntax
+	isTrial bool  // a zero fits only its own type
 	isPlain bool  // json.Marshal wrote the data
 	shared  targets
 	zones   map[string]*time.Location
@@ -89,6 +90,8 @@ func (d *decoder) read(l *layout, v reflect.Value) bool {
 	case kind == 'n' && l.form != formOwn:
 		d.skipToken()
 		v.SetZero()
+	case kind == '{' && l.form != formRaw && l.form != formPointer && !d.isPlain && bytes.HasPrefix(d.rest(), []byte(rawTag)):
+		return d.readFormerRaw(l, v)
 	case l.form == formPointer, l.form == formMap && kind == '{':
 		return d.readShared(l, v)
 	case l.form == formAny:
@@ -99,8 +102,12 @@ func (d *decoder) read(l *layout, v reflect.Value) bool {
 		d.readList(l, v)
 	default:
 		raw := d.next()
-		if err := d.parse(l, raw, v); err != nil {
-			d.drop(raw, fmt.Sprintf("a stored %s does not fit the type %s", kindName(raw), l.Type))
+		switch err := d.parse(l, raw, v); {
+		case err == nil:
+		case isZero(raw, d.isPlain) && !d.isTrial: // A marked zero, such as the first name of an enum, may mean something else now.
+			v.SetZero()
+		default:
+			d.losses.add(d.path, fmt.Sprintf("a stored %s does not fit the type %s", kindName(raw), l.Type))
 			d.isIncomplete = true
 			return false
 		}
@@ -274,15 +281,31 @@ func (d *decoder) findRenamed(l *layout, v reflect.Value, text []byte, unknown [
 		stored[key] = again.next()
 	}
 	for _, m := range l.members {
-		if m.layout.form != formScalar || stored[m.key] != nil || fieldOf(v, m.index).IsZero() {
+		if stored[m.key] != nil || d.layouts.isEmpty(m.layout, fieldOf(v, m.index)) {
 			continue
 		}
 		for _, key := range unknown {
-			if parseScalar(stored[key], reflect.New(m.layout.Type).Elem()) == nil {
+			if d.layouts.fits(m.layout, stored[key]) {
 				d.losses.add(append(d.path, key), "this build has no such field, and if it is now "+m.key+", the initial value would replace it")
 			}
 		}
 	}
+}
+
+// isEmpty reports whether a value is zero, or is saved like one, as an empty map is.
+func (ls *layouts) isEmpty(l *layout, v reflect.Value) bool {
+	e := encoder{layouts: ls, sharing: new(sharing)}
+	return v.IsZero() || (e.write(l, v) == nil && isZero(e.b, false))
+}
+
+// fits reports whether a stored value may have had that layout.
+func (ls *layouts) fits(l *layout, stored []byte) bool {
+	if stored[0] == 'n' {
+		return slices.Contains([]reflect.Kind{reflect.Pointer, reflect.Map, reflect.Slice, reflect.Interface}, l.Kind())
+	}
+	trial := newDecoder(ls, stored)
+	trial.isTrial = true
+	return trial.read(l, reflect.New(l.Type).Elem()) && len(trial.losses) == 0
 }
 
 // clearOmittable zeroes the fields that json.Marshal leaves out when they are zero.  They are not new, so they must

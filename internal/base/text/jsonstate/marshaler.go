@@ -117,9 +117,10 @@ type binaryValue interface {
 	encoding.BinaryUnmarshaler
 }
 
-// needsBinary reports whether a struct can be saved only by its MarshalBinary, as a url.URL can.
+// needsBinary reports whether a struct can be saved only by its MarshalBinary, as a url.URL can.  The program's own
+// types do not count: theirs often is json.Marshal, which leaves out the same fields.
 func needsBinary(t reflect.Type) bool {
-	if !reflect.PointerTo(t).Implements(reflect.TypeFor[binaryValue]()) {
+	if !isForeign(t) || !reflect.PointerTo(t).Implements(reflect.TypeFor[binaryValue]()) {
 		return false
 	}
 	for f := range t.Fields() {

@@ -24,7 +24,7 @@ func Plain(snapshot []byte) ([]byte, error) {
 		return nil, err
 	}
 	if !jsontext.Value(plain).IsValid(jsontext.AllowDuplicateNames(true)) {
-		return nil, errors.New("it has a string that is not UTF-8, or a json.RawMessage that is not JSON")
+		return nil, errors.New("it has a string that is not UTF-8")
 	}
 	return plain, nil
 }
@@ -39,6 +39,9 @@ func (d *decoder) appendPlain(b []byte) []byte {
 	switch {
 	case kind == '{' && bytes.HasPrefix(d.rest(), []byte(rawTag)):
 		if raw := parseRaw(d.next(), false); len(raw) > 0 {
+			if !jsontext.Value(raw).IsValid(jsontext.AllowDuplicateNames(true)) {
+				d.note(errors.New("it has a json.RawMessage that is not JSON"))
+			}
 			return append(b, raw...)
 		}
 		return append(b, "null"...)

@@ -3,6 +3,7 @@ package jsonstate
 import (
 	"bytes"
 	"encoding/json/jsontext"
+	"reflect"
 )
 
 // rawTag begins a jsontext.Value that is written as a string, because it would not be read back as it is.
@@ -29,4 +30,21 @@ func parseRaw(stored []byte, isPlain bool) []byte {
 		}
 	}
 	return append([]byte{}, stored...)
+}
+
+// readFormerRaw reads the content of a stored jsontext.Value into a field that has another type now.
+func (d *decoder) readFormerRaw(l *layout, v reflect.Value) bool {
+	content := parseRaw(d.next(), false)
+	if len(content) == 0 {
+		v.SetZero()
+		return true
+	}
+	inner := newDecoder(d.layouts, content)
+	inner.isPlain, inner.path, inner.losses = true, d.path, d.losses
+	fits := inner.read(l, v)
+	d.losses, d.isIncomplete = inner.losses, d.isIncomplete || inner.isIncomplete
+	if inner.end() != nil {
+		d.losses.add(d.path, "a stored json.RawMessage is not JSON")
+	}
+	return fits
 }

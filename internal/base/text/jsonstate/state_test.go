@@ -481,3 +481,37 @@ func TestRenamedZeroDoesNotBecomeTheInitialValue(t *testing.T) {
 		}
 	}
 }
+
+func TestZeroDoesNotBecomeAnotherValue(t *testing.T) {
+	t.Parallel()
+	type flight struct {
+		Left int
+		Free []int
+		Sold map[int]string
+	}
+	for stored, want := range map[string]string{
+		`{"Left":"0"` + "\t" + `,"Free":[]}`:  "Left", // It had the option "string".
+		`{"Left":0,"Seats":[]}`:               "Seats",
+		`{"Left":"","Free":[],"Holds":{}}`:    "", // Sold begins empty anyway.
+		`{"Left":0,"Free":{"go:raw":"[]\n"}}`: "",
+	} {
+		object := &flight{60, []int{1}, map[int]string{}}
+		got := restore(t, mustNew(t, object), []byte(marker+stored))
+		if got != want || (want == "" && object.Left+len(object.Free) != 0) {
+			t.Errorf("%s: got %+v with the losses %q, want %q", stored, object, got, want)
+		}
+	}
+}
+
+// cached has the methods that clients of Redis ask for.
+type cached struct{ balance int }
+
+func (c cached) MarshalBinary() ([]byte, error)     { return []byte("{}"), nil }
+func (c *cached) UnmarshalBinary(data []byte) error { return nil }
+
+func TestOwnMarshalBinaryExcusesNoField(t *testing.T) {
+	t.Parallel()
+	if _, err := New(&struct{ User cached }{}); err == nil || !strings.Contains(err.Error(), "User.balance") {
+		t.Errorf("got %v, want a refusal", err)
+	}
+}
