@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
 	"strings"
 )
@@ -95,13 +94,15 @@ func (m Member) IsUnready() bool {
 	return m.Health == Suspect && strings.HasPrefix(m.Reason, UnreadyPrefix)
 }
 
-// standbyReason matches the reason of a standby, which has its build and an offset.  [KindDrainMember]
-// depends on it, so it must not change.
-var standbyReason = regexp.MustCompile(`^` + UnreadyPrefix + `standby \S+ \d+$`)
-
 // IsStandby reports whether the member is a healthy replica of a Go object that waits for another build
-// to stop.  Such a member is unready, so that it gets no calls.
-func (m Member) IsStandby() bool { return m.IsUnready() && standbyReason.MatchString(m.Reason) }
+// to stop.  Such a member is unready, so that it gets no calls.  Its reason has its build and an offset.
+// [KindDrainMember] depends on this test, so it must not change.
+func (m Member) IsStandby() bool {
+	rest, hasPrefix := strings.CutPrefix(m.Reason, UnreadyPrefix+"standby ")
+	build, offset, _ := strings.Cut(rest, " ")
+	isOffset := offset != "" && strings.Trim(offset, "0123456789") == ""
+	return m.IsUnready() && hasPrefix && build != "" && isOffset
+}
 
 // IsHealthy reports whether the member is alive or a standby.
 func (m Member) IsHealthy() bool { return m.Health == Alive || m.IsStandby() }

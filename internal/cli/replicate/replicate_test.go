@@ -15,6 +15,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/conductor"
+	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
 func exitCode(err error) int {
@@ -70,6 +71,10 @@ func run(t *testing.T, status string, args ...string) (out string, asked [][]any
 		{Name: "list", Func: answer([]string{"bank", "shop"})},
 		{Name: "end", Params: []expose.Param{name}, Func: answer(false)},
 	}}, expose.Options{}); err != nil {
+		t.Fatal(err)
+	}
+	// Like a node of 0.10, it knows no Go objects.
+	if _, err := d.Register(naming.AdminID, &expose.Servant{Class: "Cluster", Methods: []expose.Method{{Name: "health", Func: answer(nil)}}}, expose.Options{}); err != nil {
 		t.Fatal(err)
 	}
 	uri := d.URI(conductor.ObjectID)
