@@ -270,6 +270,7 @@ func TestFrozenReplicaIsReplaced(t *testing.T) {
 		next := f.deploy("v2", 1)
 		thaw := old.power.freeze()
 		old.setMark("no answer")
+		next.wantDeposit(t, 21)
 		var late sync.WaitGroup
 		for method, args := range map[string][]any{"deposit": {"joe", 1000}, "balance": {"joe"}} {
 			late.Go(func() {
@@ -278,7 +279,7 @@ func TestFrozenReplicaIsReplaced(t *testing.T) {
 				}
 			})
 		}
-		next.wantDeposit(t, 21)
+		synctest.Wait()
 		thaw()
 		late.Wait()
 		<-old.ended()

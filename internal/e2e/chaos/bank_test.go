@@ -11,7 +11,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/spawn"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
@@ -41,7 +40,7 @@ func TestBankExample(t *testing.T) {
 			servers[i] = launch(fmt.Sprint("server", i+1), exec.Command(server))
 		}
 		for _, i := range which {
-			awaitLogged(t, servers[i], "serving")
+			e2e.AwaitLogged(t, servers[i], "serving")
 		}
 	}
 	start(0, 1, 2)
@@ -81,16 +80,6 @@ func launchBy(t *testing.T, host, port, name string, cmd *exec.Cmd) *spawn.Proce
 	return launch(t, name, cmd)
 }
 
-// awaitLogged waits until a process has written a text to either of its outputs.
-func awaitLogged(t *testing.T, p *spawn.Process, text string) {
-	t.Helper()
-	for end := time.Now().Add(time.Minute); !strings.Contains(p.Tail(), text); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("%q never appears", text)
-		}
-	}
-}
-
 // TestBankIsRestored loses all nodes with their disks.  A backup that was made while money moved
 // has the money.  A server of the bank that runs all the time knows of later calls, and must end.
 func TestBankIsRestored(t *testing.T) {
@@ -104,7 +93,7 @@ func TestBankIsRestored(t *testing.T) {
 	launch := func(program, awaited string) *spawn.Process {
 		t.Helper()
 		p := launchBy(t, host, port, filepath.Base(program), exec.Command(program))
-		awaitLogged(t, p, awaited)
+		e2e.AwaitLogged(t, p, awaited)
 		p.Skip()
 		return p
 	}

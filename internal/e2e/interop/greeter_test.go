@@ -43,7 +43,8 @@ func TestGreeter(t *testing.T) {
 		{golang("server"), "Hello, Irmen, says Go.", true},
 		{pythonSide("server.py"), "Hello, Irmen, says Python.", false},
 	} {
-		p := beside(t, "server", "serving", server.cmd)
+		p := startBeside(t, "server", server.cmd)
+		e2e.AwaitLogged(t, p, "serving")
 		shell := exec.Command(e2e.Program(t), "call", "PYRONAME:greeter", "say_hello", "Irmen")
 		shell.Env = append(os.Environ(), env...)
 		for _, client := range []*exec.Cmd{golang("client"), pythonSide("client.py"), shell} {
@@ -63,15 +64,21 @@ func TestGreeter(t *testing.T) {
 	}
 }
 
-// beside starts a program, which ends with the test at the latest, and waits for its first line
-// that begins with up.
-func beside(t *testing.T, name, up string, cmd *exec.Cmd) *spawn.Process {
+// startBeside starts a program, which ends with the test at the latest.
+func startBeside(t *testing.T, name string, cmd *exec.Cmd) *spawn.Process {
 	t.Helper()
 	p, err := spawn.Start(name, cmd)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { p.End(syscall.SIGKILL) })
+	return p
+}
+
+// beside is like startBeside, but waits for the program's first line that begins with up.
+func beside(t *testing.T, name, up string, cmd *exec.Cmd) *spawn.Process {
+	t.Helper()
+	p := startBeside(t, name, cmd)
 	if _, err := p.Line(t.Context(), up); err != nil {
 		t.Fatal(err)
 	}
