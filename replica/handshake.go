@@ -18,7 +18,8 @@ const handshakePatience = 500 * time.Millisecond
 type validator = func(ctx context.Context, handshake any) (any, error)
 
 // admitting wraps a daemon's validator, which may be nil, so that clients connect only to a replica that takes calls.  The
-// sender of a one-way call would not learn that the call was refused, but it notices a refused connection.
+// sender of a one-way call would not learn that the call was refused, but it notices a refused connection.  Only
+// stock clients also get in during a takeover.
 func admitting(e engine, validate validator) validator {
 	return func(ctx context.Context, handshake any) (any, error) {
 		if !admits(ctx, e) {

@@ -23,10 +23,11 @@ type decoder struct {
 	shared  targets
 	zones   map[string]*time.Location
 
-	path         []string // the keys of the fields around the next value
-	losses       losses
-	searchesOwn  bool // look for values that the unmarshaler of a field drops
-	isIncomplete bool // a field was left as it was
+	path          []string // the keys of the fields around the next value
+	losses        losses
+	searchesOwn   bool // look for values that the unmarshaler of a field drops
+	misfitWasZero bool // the last value that did not fit was zero
+	isIncomplete  bool // a field was left as it was
 }
 
 func newDecoder(ls *layouts, data []byte) *decoder {
@@ -83,14 +84,14 @@ func (d *decoder) more() bool {
 	return false
 }
 
-// read reads the next value into v.  If the value does not fit, it leaves v alone and reports false.  It changes
-// nothing that v points to.
+// read reads the next value into v.  If the value does not fit, it reports false, and leaves v alone unless the value
+// is zero.  It changes nothing that v points to.
 func (d *decoder) read(l *layout, v reflect.Value) bool {
 	switch kind := d.tokens.PeekKind(); {
 	case kind == 'n' && l.form != formOwn:
 		d.skipToken()
 		v.SetZero()
-	case kind == '{' && l.form != formRaw && l.form != formPointer && !d.isPlain && bytes.HasPrefix(d.rest(), []byte(rawTag)):
+	case kind == '{' && d.isAtFormerRaw(l):
 		return d.readFormerRaw(l, v)
 	case l.form == formPointer, l.form == formMap && kind == '{':
 		return d.readShared(l, v)
@@ -106,7 +107,10 @@ func (d *decoder) read(l *layout, v reflect.Value) bool {
 		case err == nil:
 		case isZero(raw, d.isPlain) && !d.isTrial: // A marked zero, such as the first name of an enum, may mean something else now.
 			v.SetZero()
+			d.misfitWasZero = true
+			return false
 		default:
+			d.misfitWasZero = false
 			d.losses.add(d.path, fmt.Sprintf("a stored %s does not fit the type %s", kindName(raw), l.Type))
 			d.isIncomplete = true
 			return false
@@ -175,6 +179,9 @@ func (d *decoder) readShared(l *layout, v reflect.Value) bool {
 			loaded.Elem().Set(v.Elem())
 		}
 		if !d.read(l.elem, loaded.Elem()) {
+			if d.misfitWasZero {
+				v.SetZero()
+			}
 			return false
 		}
 	}

@@ -32,6 +32,12 @@ func parseRaw(stored []byte, isPlain bool) []byte {
 	return append([]byte{}, stored...)
 }
 
+// isAtFormerRaw reports whether the next value is a tagged jsontext.Value, although the field has another type.  The output
+// of a type's own marshaler may only look like one.
+func (d *decoder) isAtFormerRaw(l *layout) bool {
+	return l.form != formRaw && l.form != formOwn && l.form != formPointer && !d.isPlain && bytes.HasPrefix(d.rest(), []byte(rawTag))
+}
+
 // readFormerRaw reads the content of a stored jsontext.Value into a field that has another type now.
 func (d *decoder) readFormerRaw(l *layout, v reflect.Value) bool {
 	content := parseRaw(d.next(), false)
@@ -40,7 +46,7 @@ func (d *decoder) readFormerRaw(l *layout, v reflect.Value) bool {
 		return true
 	}
 	inner := newDecoder(d.layouts, content)
-	inner.isPlain, inner.path, inner.losses = true, d.path, d.losses
+	inner.isPlain, inner.searchesOwn, inner.path, inner.losses = true, d.searchesOwn, d.path, d.losses
 	fits := inner.read(l, v)
 	d.losses, d.isIncomplete = inner.losses, d.isIncomplete || inner.isIncomplete
 	if inner.end() != nil {

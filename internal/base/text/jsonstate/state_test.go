@@ -515,3 +515,29 @@ func TestOwnMarshalBinaryExcusesNoField(t *testing.T) {
 		t.Errorf("got %v, want a refusal", err)
 	}
 }
+
+func TestZeroOfAnotherTypeBecomesNil(t *testing.T) {
+	t.Parallel()
+	object := &struct {
+		Deleted *time.Time
+		Count   *int
+	}{Deleted: new(time.Now())}
+	losses := restore(t, mustNew(t, object), []byte(marker+`{"Deleted":false,"Count":0}`))
+	if losses != "" || object.Deleted != nil || object.Count == nil {
+		t.Errorf("got %+v with the losses %q", object, losses)
+	}
+}
+
+// labels marshals itself as a map, whose keys come from callers.
+type labels struct{ all map[string]string }
+
+func (l labels) MarshalJSON() ([]byte, error)     { return json.Marshal(l.all) }
+func (l *labels) UnmarshalJSON(data []byte) error { return json.Unmarshal(data, &l.all) }
+
+func TestOwnMarshalerMayWriteTheTagOfARawMessage(t *testing.T) {
+	t.Parallel()
+	saved, restored := []labels{{map[string]string{"go:raw": "", "x": "y"}}}, []labels{}
+	if losses := restore(t, mustNew(t, &restored), snapshotOf(t, &saved)); losses != "" || !reflect.DeepEqual(restored, saved) {
+		t.Errorf("got %v with the losses %q", restored, losses)
+	}
+}
