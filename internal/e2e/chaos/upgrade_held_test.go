@@ -110,11 +110,18 @@ func TestUpgradeStoppedWithoutOneNode(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	u, _ := startHeld(ctx, t)
-	nodes, err := u.ns.Nodes(ctx)
-	if err != nil {
-		t.Fatal(err)
+	var absent string
+	for absent == "" { // A node that has just started may not be listed yet.
+		nodes, err := u.ns.Nodes(ctx)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if i := slices.IndexFunc(nodes, func(n naming.NodeInfo) bool { return u.Index(n.PyroAddress) == 2 }); i >= 0 {
+			absent = nodes[i].ID
+		} else {
+			time.Sleep(50 * time.Millisecond)
+		}
 	}
-	absent := nodes[slices.IndexFunc(nodes, func(n naming.NodeInfo) bool { return u.Index(n.PyroAddress) == 2 })].ID
 	names, err := u.command(ctx, 0, "ns", "list", "--prefix", "log.")
 	if err != nil {
 		t.Fatalf("list the names: %v\n%s", err, names)
