@@ -166,9 +166,8 @@ def ports(fleet: Fleet) -> Iterator[Port]:
 def guarded_servers(fleet: Fleet) -> Iterator[Port]:
     for name in ("python.group", "go.group", "go.replicated"):
         for member, switch in enumerate(MEMBERS_TLS):
-            transports = transports_at(fleet, switch)
-            if name == "python.group":
-                transports = transports - {"a foreign certificate"}  # It verifies even one that it does not require.
+            # It verifies even a certificate that it does not require.
+            transports = transports_at(fleet, switch) - {"a foreign certificate"}
             yield Port(f"{name}-{member}", transports, call(OBJECTS[name] + member, name, "echo", "hi", by_token=True))
 
 
