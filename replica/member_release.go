@@ -156,10 +156,13 @@ func (m *member) whileSaving(ctx context.Context, f func(context.Context) error)
 	defer cancel(nil)
 	watching.Go(func() {
 		defer cancel(context.DeadlineExceeded)
-		for before, ok := m.countParts(ctx); ok && deadline.Sleep(ctx, transferTimeout); {
-			var parts uint64
-			parts, ok = m.countParts(ctx)
-			before, ok = parts, ok && parts > before
+		before, ok := m.countParts(ctx)
+		for ok && deadline.Sleep(ctx, transferTimeout) {
+			parts, isKnown := m.countParts(ctx)
+			if !isKnown || parts == before {
+				return
+			}
+			before = parts
 		}
 	})
 	return f(ctx)

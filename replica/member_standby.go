@@ -55,10 +55,10 @@ func newStandby(m *member) *standby { return &standby{member: m, survey: survey{
 
 // verdict is the result of a look.
 type verdict struct {
-	serves   bool   // this build runs the log, and the replica has a state from which to apply it
-	refuses  bool   // calls should go to another replica; otherwise they wait for the takeover
-	obstacle string // why the replica cannot take over
-	isOpen   bool   // the replica does not know yet whether it has to wait
+	serves      bool   // this build runs the log, and the replica has a state from which to apply it
+	refuses     bool   // calls should go to another replica; otherwise they wait for the takeover
+	obstacle    string // why the replica cannot take over
+	isUndecided bool   // the replica does not know yet whether it has to wait
 }
 
 // await returns when this build runs the log, and the replica has a state from which to apply it.
@@ -100,7 +100,9 @@ func (s *standby) look(ctx context.Context) (verdict, error) {
 			s.probe = newProbe(s.last, began.Add(-firstOfferTimeout))
 		}
 	}
-	if isStopping := phase(s.phase.Load()) != phaseOpen; isStopping && (s.Claim.Offset == 0 || s.Claim != s.door.currentClaim()) {
+	isStopping := phase(s.phase.Load()) != phaseOpen
+	keepsClaim := s.Claim.Offset != 0 && s.Claim == s.door.currentClaim()
+	if isStopping && !keepsClaim {
 		return verdict{}, context.Canceled
 	}
 	if _, hasTail := s.tail(); s.Claim.Build == s.build && !hasTail {
@@ -108,7 +110,9 @@ func (s *standby) look(ctx context.Context) (verdict, error) {
 	}
 
 	s.abandonClaim()
-	if hasServed := s.ownClaim.Offset != 0; hasServed && s.Claim.Offset != 0 && s.Claim.Build != s.build {
+	hasServed := s.ownClaim.Offset != 0
+	isClaimedByOther := s.Claim.Offset != 0 && s.Claim.Build != s.build
+	if hasServed && isClaimedByOther {
 		return verdict{}, fmt.Errorf("%w: %s", ErrReplaced, s.Claim.Build)
 	}
 
@@ -162,10 +166,10 @@ func (s *standby) tryTakeover(ctx context.Context, r roster, lookBegan time.Time
 	tail, hasTail := s.tail()
 	mayRun := !hasTail || tail.Build == "" || slices.Contains(s.replayable, tail.Last)
 	isFree := displaces || (s.isVacant && !hasTail)
-	isAnswered := s.probe != nil && lookBegan.Sub(s.probe.sentAt) >= firstOfferTimeout
-	isSilent := isAnswered && !s.probe.hasOffer(phaseDrained)
+	hasTimedOut := s.probe != nil && lookBegan.Sub(s.probe.sentAt) >= firstOfferTimeout
+	isSilent := hasTimedOut && !s.probe.hasOffer(phaseDrained)
 	// A replica that has drained writes no more calls, but may still save the tail.
-	hasEnded := isSilent || (isAnswered && !hasTail && !s.probe.hasOffer(phaseDraining))
+	hasEnded := isSilent || (hasTimedOut && !hasTail && !s.probe.hasOffer(phaseDraining))
 
 	switch {
 	case mayRun && (hasEnded || isFree):
@@ -176,8 +180,8 @@ func (s *standby) tryTakeover(ctx context.Context, r roster, lookBegan time.Time
 	s.freeSince = time.Time{}
 	// A replica that has left the group is stopping, whatever its last offer says.
 	keepsServing := s.probe != nil && s.probe.hasOffer(phaseOpen) && (r.isUnknown || slices.ContainsFunc(r.others, hasNoStanding))
-	v := verdict{refuses: keepsServing, isOpen: s.probe == nil || len(s.probe.offers) == 0}
-	if s.probe == nil || isAnswered {
+	v := verdict{refuses: keepsServing, isUndecided: s.probe == nil || len(s.probe.offers) == 0}
+	if s.probe == nil || hasTimedOut {
 		if err := s.sendProbe(ctx); err != nil {
 			return verdict{}, err
 		}
@@ -198,9 +202,8 @@ func (s *standby) claimInTurn(ctx context.Context, r roster) (verdict, error) {
 	if err := s.catchUp(ctx); err != nil || s.unfit != nil {
 		return s.blocked(), err
 	}
-	number := s.last + 1
-	claim := event{number: number, data: builds.ClaimRecord(s.build)}
-	if err := s.log.append(ctx, number, claim.data); err != nil {
+	number, claim := s.last+1, builds.ClaimRecord(s.build)
+	if err := s.log.append(ctx, number, claim); err != nil {
 		return verdict{}, err
 	}
 	if _, hasTail := s.tail(); hasTail {
@@ -208,7 +211,7 @@ func (s *standby) claimInTurn(ctx context.Context, r roster) (verdict, error) {
 			return verdict{}, err
 		}
 	}
-	s.Add(number, claim.data)
+	s.Add(number, claim)
 	return verdict{serves: true}, nil
 }
 
@@ -332,7 +335,7 @@ func (s *standby) blocked() verdict {
 // announce tells callers, the nodes and the log what a look has found.
 func (s *standby) announce(v verdict) {
 	standing := builds.Standing{Build: s.build, Since: s.since, Obstacle: v.obstacle}
-	if v.isOpen && s.group.uri.Load() == nil {
+	if v.isUndecided && s.group.uri.Load() == nil {
 		standing = s.door.currentStanding() // It may yet serve from the start.
 	}
 	var refusal error
