@@ -40,7 +40,8 @@ type LogStore string
 const (
 	// LogStoreBoltDB commits every entry to hashicorp/raft-boltdb, which syncs the disk twice in a row.
 	LogStoreBoltDB LogStore = "boltdb"
-	// LogStoreWAL appends entries to a write-ahead log in front of raft-boltdb, and syncs the disk once.
+	// LogStoreWAL appends entries to a journal in front of raft-boltdb, and syncs the disk once.
+	// raft-boltdb keeps the term, the vote and the older entries.
 	LogStoreWAL LogStore = "wal"
 )
 
@@ -56,7 +57,7 @@ func (s LogStore) Check() error {
 type Options struct {
 	DataDir string
 	// LogStore selects the store of the Raft log.  Empty keeps the one that DataDir has, and is
-	// [LogStoreBoltDB] for a new directory.  If DataDir has the other one, Open migrates the log; a
+	// [LogStoreWAL] for a new directory.  If DataDir has the other one, Open migrates the log; a
 	// crash during the migration loses nothing.
 	LogStore LogStore
 	// HoldFormat keeps the cluster at its log format for as long as this node is a member, even when

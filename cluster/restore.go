@@ -44,7 +44,7 @@ func Restore(dir string, v *fsm.View, events io.Reader) (Identity, error) {
 	if err := d.Lock(); err != nil {
 		return Identity{}, err
 	}
-	id, err := d.Seed(withObjectsSuspended(v), storage.BoltDB, func() error { return loadEvents(d, events, v) })
+	id, err := d.Seed(withObjectsSuspended(v), storage.WAL, func() error { return loadEvents(d, events, v) })
 	return Identity{id.ID, id.Cluster}, errors.Join(err, d.Close())
 }
 

@@ -76,7 +76,7 @@ prepare_fleet() {
 run_fleet() { bin/bench-fleet "$@"; }
 
 prepare_nats() { go build -o bin/bench-topics ./loadtest/bench/topics; }
-run_nats() { bin/bench-topics -systems jetstream,pyro-cluster,pyro-cluster-wal "$@"; }
+run_nats() { bin/bench-topics -systems jetstream,pyro-cluster "$@"; }
 
 prepare_postgres() {
     have "$python" || fail "no $python: run make venv"
@@ -95,7 +95,7 @@ run_slow_disk() {
     printf '\nIn the next three tables, each sync takes %s longer.\n' "$sync_delay"
     with_package bin/slowsync "$sync_delay" "$python" python/bench/banks.py -postgres "$postgres" -only-writes "$@" &&
         bin/slowsync "$sync_delay" bin/bench-registry -only-writes "$@" &&
-        bin/slowsync "$sync_delay" bin/bench-topics -systems jetstream,pyro-cluster,pyro-cluster-wal -work P1,P64 "$@"
+        bin/slowsync "$sync_delay" bin/bench-topics -systems jetstream,pyro-cluster -work P1,P64 "$@"
 }
 
 prepare_restate() {

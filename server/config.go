@@ -63,7 +63,7 @@ type Config struct {
 	// Profile selects Raft's timeouts.  The zero value is [cluster.ProfileDefault].
 	Profile cluster.Profile
 	// LogStore selects where the Raft log is stored.  The zero value keeps what DataDir has, and is
-	// [cluster.LogStoreBoltDB] for a new directory.  Another value migrates the log at startup.  The
+	// [cluster.LogStoreWAL] for a new directory.  Another value migrates the log at startup.  The
 	// nodes of a cluster may differ.
 	LogStore cluster.LogStore
 	// HoldFormat keeps the cluster at its log format even when all nodes know a newer one, so that they

@@ -140,7 +140,7 @@ func (f *serverFlags) add(cmd *cobra.Command) {
 	flags.BoolVar(&f.node.ReplaceDeadNodesDryRun, "replace-dead-dry-run", false, "only log which dead node would be removed")
 	flags.DurationVar(&f.node.Autoclean, "autoclean", 0, "how often to check for and remove names whose server has been unreachable for 20s (Pyro5's NS_AUTOCLEAN); 0 means never")
 	flags.Var(env.Choice(&f.profile, "lan", "default", "wan"), "profile", "Raft timeouts: lan for a local network, wan for distant sites, default for anything in between")
-	flags.Var(env.Choice(&f.logStore, string(cluster.LogStoreBoltDB), string(cluster.LogStoreWAL)), "log-store", "storage engine for the Raft log: boltdb is raft-boltdb, and wal is a faster write-ahead log.  Changing the engine migrates the log (default: the engine that --data-dir already uses, or boltdb for a new directory)")
+	flags.Var(env.Choice(&f.logStore, string(cluster.LogStoreBoltDB), string(cluster.LogStoreWAL)), "log-store", "storage engine for the Raft log: wal is a journal in front of raft-boltdb, and boltdb is raft-boltdb alone, which syncs twice for each write.  Changing the engine migrates the log (default: the engine that --data-dir already uses, or wal for a new directory)")
 	flags.StringVar(&f.consistency, "consistency", "linearizable", consistencyUsage+".  Applies to clients that do not choose a level")
 	flags.StringArrayVar(&f.node.Route, "route", nil, "when a stock client looks up a name with this `prefix`, direct it to this node, which forwards its calls to a live member; '' means all names.  Repeatable")
 	flags.BoolVar(&f.node.NoRouter, "no-router", false, "do not forward calls; by default clients can call any registered name through this node")

@@ -424,7 +424,7 @@ func TestNodeName(t *testing.T) {
 func TestLogStore(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	for i, step := range []struct{ flag, want string }{{"", "boltdb"}, {"wal", "wal"}, {"", "wal"}, {"boltdb", "boltdb"}} {
+	for i, step := range []struct{ flag, want string }{{"", "wal"}, {"boltdb", "boltdb"}, {"", "boltdb"}, {"wal", "wal"}} {
 		args := oneNode(dir)
 		if step.flag != "" {
 			args = append(args, "--log-store", step.flag)

@@ -24,7 +24,7 @@ const (
 	IdentityFile  = "node.json"
 	LockFile      = "LOCK"
 	LogFile       = "raft.db"
-	lastIndexFile = "last-index" // see boltLog
+	lastIndexFile = "last-index" // see boundedLog
 	SnapshotDir   = "snapshots"  // made by raft.FileSnapshotStore
 	TopicsDir     = "topics"     // see the package segments
 
@@ -252,7 +252,7 @@ func (d *Dir) CheckFresh() error {
 
 func newIdentity() Identity {
 	return Identity{
-		Format: identityFormat, ID: "n-" + randomHex(4), Log: boltLogName, Incarnations: History(nil).Next(),
+		Format: identityFormat, ID: "n-" + randomHex(4), Log: walLogName, Incarnations: History(nil).Next(),
 	}
 }
 

@@ -23,7 +23,7 @@ const (
 // Config describes a node's disk.
 type Config struct {
 	Path string // the data directory
-	Kind Kind   // empty keeps what the directory has, and is BoltDB for a new one
+	Kind Kind   // empty keeps what the directory has, and is WAL for a new one
 	// Logger gets the node's id as an attribute.  RaftLogger adapts it for raft's snapshot store.
 	Logger     *slog.Logger
 	RaftLogger func(*slog.Logger) hclog.Logger

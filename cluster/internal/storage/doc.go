@@ -7,8 +7,8 @@
 //	LOCK              held while a process uses the directory
 //	node.json         [Identity], which also names the kind of log store
 //	raft.db           raft-boltdb: log entries, term and vote
-//	last-index        with [BoltDB]: a lower bound of the last index
-//	raft.db.journalN  with [WAL]: the write-ahead log, see package wal
+//	last-index        a lower bound of the last index
+//	raft.db.journalN  with [WAL]: the journal with the newest entries, see package wal
 //	snapshots/        raft's file snapshot store
 //	topics/           events of durable topics, see package segments
 //

@@ -45,7 +45,7 @@ func openLogStore(d *Dir, c Config) (*Log, error) {
 	return s, nil
 }
 
-// open opens raft-boltdb, and wraps it in the write-ahead log or a boltLog.
+// open opens raft-boltdb, and wraps it in the journal or a boltLog, and that in a boundedLog.
 //
 // Both kinds share raft.db, so a migration only adds or drains the write-ahead log.  Its commit
 // point is the atomic update of node.json.  Before that the old kind is complete, and after it the
@@ -86,16 +86,29 @@ func (s *Log) open(d *Dir, logger *slog.Logger) error {
 		}
 	}
 	if s.Kind == WAL {
-		return s.openWAL(d)
+		journal, err := s.openJournal(d)
+		if err != nil {
+			return err
+		}
+		s.backend = journal
+	} else {
+		if err := removeFiles(wal.Paths(s.Path)...); err != nil {
+			return err
+		}
+		s.backend = &boltLog{Backend: s.backend}
 	}
-	return s.openBolt(d)
+	bounded, err := newBoundedLog(d.File(lastIndexFile), s.backend)
+	if err == nil {
+		s.backend = bounded
+	}
+	return err
 }
 
 // migrate changes the directory from the kind old, which is empty for a new log, to s.Kind.
 func (s *Log) migrate(d *Dir, old Kind) error {
 	var err error
 	if old == WAL {
-		err = wal.Drain(s.Path, s.backend)
+		err = s.drainJournal(d)
 	}
 	if err == nil {
 		err = s.createFiles(d)
@@ -116,32 +129,33 @@ func (s *Log) migrate(d *Dir, old Kind) error {
 // createFiles durably creates the files that s.Kind needs beside raft.db.
 func (s *Log) createFiles(d *Dir) error {
 	if s.Kind == WAL {
-		return errors.Join(wal.Create(s.Path), atomicfile.SyncDir(d.Path))
+		if err := wal.Create(s.Path); err != nil {
+			return err
+		}
 	}
-	// An old bound may be stale: a release that does not maintain the file may have run since.
-	return errors.Join(removeFiles(d.File(lastIndexFile)), atomicfile.SyncDir(d.Path))
+	return atomicfile.SyncDir(d.Path)
 }
 
-func (s *Log) openWAL(d *Dir) error {
-	if err := removeFiles(d.File(lastIndexFile)); err != nil {
-		return err
+// openJournal opens the journal in front of s.backend.  If the log has lost its end, the files stay
+// as they are.
+func (s *Log) openJournal(d *Dir) (*wal.Log, error) {
+	journal, err := wal.Open(s.Path, s.backend, func(f func() error) error { return s.guard("write", f) })
+	if err != nil {
+		return nil, err
 	}
-	log, err := wal.Open(s.Path, s.backend, func(f func() error) error { return s.guard("write", f) })
-	if err == nil {
-		s.backend = log
+	if err := checkLastIndex(d, journal); err != nil {
+		return nil, errors.Join(err, journal.CloseFiles())
 	}
-	return err
+	return journal, nil
 }
 
-func (s *Log) openBolt(d *Dir) error {
-	if err := removeFiles(wal.Paths(s.Path)...); err != nil {
+// drainJournal moves the journal's entries to s.backend.
+func (s *Log) drainJournal(d *Dir) error {
+	journal, err := s.openJournal(d)
+	if err != nil {
 		return err
 	}
-	log, err := newBoltLog(d.File(lastIndexFile), s.backend)
-	if err == nil {
-		s.backend = log
-	}
-	return err
+	return journal.Drain()
 }
 
 // OpenLogToRead opens the log of a stopped node after checking it for damage.  It changes no file.
@@ -164,7 +178,9 @@ func OpenLogToRead(d *Dir) (*Log, error) {
 		log, err := wal.OpenToRead(s.Path, s.backend)
 		if err == nil {
 			s.backend = log
-		} else if !errors.Is(err, versions.ErrNewer) {
+			return checkLastIndex(d, log)
+		}
+		if !errors.Is(err, versions.ErrNewer) {
 			return readError(s.Path, err)
 		}
 		return err

@@ -83,10 +83,10 @@ func crashImage(t *testing.T, path string) string {
 }
 
 // When StoreLogs returns, raft-boltdb itself has the entries.
-func TestNewLogIsBoltDB(t *testing.T) {
+func TestBoltDBHasNoJournal(t *testing.T) {
 	t.Parallel()
 	path := t.TempDir()
-	d := mustOpen(t, path, "")
+	d := mustOpen(t, path, BoltDB)
 	defer d.Close()
 	appendEntries(t, d, 5, 100)
 	image := filepath.Join(crashImage(t, path), LogFile)
@@ -102,8 +102,8 @@ func TestNewLogIsBoltDB(t *testing.T) {
 // A killed node is started with each value of the option after each other one.
 func TestMigration(t *testing.T) {
 	t.Parallel()
-	path, entries, want := t.TempDir(), uint64(0), Kind("")
-	for _, kind := range []Kind{WAL, "", WAL, BoltDB, "", BoltDB, WAL, BoltDB} {
+	path, entries, want := t.TempDir(), uint64(0), WAL
+	for _, kind := range []Kind{"", "", WAL, BoltDB, "", BoltDB, WAL, BoltDB} {
 		if kind != "" {
 			want = kind
 		}
@@ -118,7 +118,7 @@ func TestMigration(t *testing.T) {
 		// These are the names that the releases know.
 		name, files := "boltdb", []string{LogFile, lastIndexFile}
 		if want == WAL {
-			name, files = "boltdb+journal", []string{LogFile, LogFile + ".journal0", LogFile + ".journal1"}
+			name, files = "boltdb+journal", []string{LogFile, lastIndexFile, LogFile + ".journal0", LogFile + ".journal1"}
 		}
 		got := slices.DeleteFunc(d.Dir.logFiles(), func(path string) bool { // it adds files as it needs them
 			return want == WAL && filepath.Base(path) > LogFile+".journal1"
@@ -189,31 +189,44 @@ func TestDamagedLogIsNotMigrated(t *testing.T) {
 	}
 }
 
-// raft.db is consistent and lacks its newest entries, as after damage that leads to an old page.
+// The log is consistent and lacks its newest entries, as after damage that leads to an old page of
+// raft.db, or that clears the end of the journal.
 func TestLostTailIsDamage(t *testing.T) {
 	t.Parallel()
-	d := mustOpen(t, t.TempDir(), BoltDB)
+	eachKind(t, testLostTailIsDamage)
+}
+
+func testLostTailIsDamage(t *testing.T, kind Kind) {
+	d := mustOpen(t, t.TempDir(), kind)
 	appendEntries(t, d, 4, 100)
-	old, err := os.ReadFile(d.Dir.File(LogFile))
+	file := map[Kind]string{BoltDB: LogFile, WAL: LogFile + ".journal1"}[kind]
+	old, err := os.ReadFile(d.Dir.File(file))
 	must(t, err)
 	appendEntries(t, d, 1, 100)
 	path := crashImage(t, d.Dir.Path)
 	d.Close()
-	must(t, os.WriteFile(filepath.Join(path, LogFile), old, 0o600))
+	must(t, os.WriteFile(filepath.Join(path, file), old, 0o600))
 	for _, kind := range kinds {
 		if _, err := Open(testConfig(path, kind)); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "had entry 5") {
 			t.Errorf("open as %s: got %v, want %v", kind, err, ErrDamaged)
 		}
 	}
-	if _, err := OpenLogToRead(&Dir{Path: path}); !errors.Is(err, ErrDamaged) {
+	if _, err := OpenLogToRead(&Dir{Path: path, id: d.Dir.Identity()}); !errors.Is(err, ErrDamaged) {
 		t.Errorf("read: got %v, want %v", err, ErrDamaged)
+	}
+	if now, err := os.ReadFile(filepath.Join(path, file)); kind == WAL && !bytes.Equal(now, old) {
+		t.Errorf("the refused journal has changed: got %d bytes, %v, want %d", len(now), err, len(old))
 	}
 }
 
 // Neither a truncated log nor a bound that a power cut has torn or lost is taken for damage.
 func TestBoundRaisesNoFalseAlarm(t *testing.T) {
 	t.Parallel()
-	d := mustOpen(t, t.TempDir(), BoltDB)
+	eachKind(t, testBoundRaisesNoFalseAlarm)
+}
+
+func testBoundRaisesNoFalseAlarm(t *testing.T, kind Kind) {
+	d := mustOpen(t, t.TempDir(), kind)
 	defer d.Close()
 	appendEntries(t, d, 5, 100)
 	must(t, d.Log.DeleteRange(4, 5))
@@ -247,7 +260,7 @@ func TestFailedWriteKeepsItsCause(t *testing.T) {
 	t.Parallel()
 	d := mustOpen(t, t.TempDir(), BoltDB)
 	defer d.Close()
-	log := d.Log.backend.(*boltLog)
+	log := d.Log.backend.(*boundedLog).Backend.(*boltLog)
 	log.Backend = fullStore{log.Backend}
 	if err := d.Log.StoreLog(&raft.Log{Index: 1}); !errors.Is(err, syscall.ENOSPC) {
 		t.Errorf("write: got %v, want %v", err, syscall.ENOSPC)

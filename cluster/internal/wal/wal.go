@@ -1,11 +1,13 @@
-// Package wal is the optional write-ahead log in front of raft-boltdb, with which an entry costs
-// one disk sync.
+// Package wal is the journal in front of raft-boltdb, with which an entry costs one disk sync.
+// raft-boltdb, the backing store, keeps the term, the vote and the older entries.
 //
-// Each commit of bbolt syncs twice in a row, and writes whole pages.  The write-ahead log only
-// appends, to one file after the other.  Usually a snapshot makes a file's entries obsolete before
-// all files are full, and the file is reused.  Otherwise the oldest entries move to the backing
-// store in the background.  All of them move at Close.  On disk and in error messages the log is
-// called the journal.
+// Each commit of bbolt syncs twice in a row, and writes whole pages.  The journal only appends, to
+// one file after the other.  Usually a snapshot makes a file's entries obsolete before all files are
+// full, and the file is reused.  Otherwise the oldest entries move to the backing store in the
+// background.  All of them move at Close.
+//
+// The journal takes an incomplete end for a write that a crash has interrupted.  To detect a lost end,
+// the caller must keep a bound of the last index elsewhere.
 package wal
 
 import (
@@ -47,7 +49,7 @@ type Log struct {
 	store  Store
 	path   string
 	limits limits
-	// guard wraps background writes to the log store.  It is nil in read-only mode and in Drain.
+	// guard wraps background writes to the log store.  It is nil in read-only mode.
 	guard func(func() error) error
 
 	// writing is held while entries are written or deleted.  It guards what follows, and the files.
@@ -113,32 +115,26 @@ func Create(path string) error {
 func Open(path string, s Store, guard func(func() error) error) (*Log, error) {
 	l := &Log{StableStore: s, store: s, path: path, limits: defaultLimits, guard: guard}
 	if err := l.open(os.O_RDWR); err != nil {
-		return nil, errors.Join(err, l.closeFiles())
+		return nil, errors.Join(err, l.CloseFiles())
 	}
 	for _, f := range l.files {
 		// A process that was killed may have written entries that are not on the disk yet.
 		if err := host.SyncData(f.File); err != nil {
-			return nil, errors.Join(err, l.closeFiles())
+			return nil, errors.Join(err, l.CloseFiles())
 		}
 	}
 	return l, nil
 }
 
-// Drain moves all entries of a journal to its log store, which stays open.  The journal is valid
-// after an error or a crash at any point, and has no entry once Drain has returned nil.
-func Drain(path string, s Store) error {
-	l, err := Open(path, s, nil)
-	if err != nil {
-		return err
-	}
-	return errors.Join(l.empty(), l.closeFiles())
-}
+// Drain moves all entries to the log store, which stays open, and closes the journal.  The journal is
+// valid after an error or a crash at any point, and has no entry once Drain has returned nil.
+func (l *Log) Drain() error { return errors.Join(l.empty(), l.CloseFiles()) }
 
 // OpenToRead is Open in read-only mode.
 func OpenToRead(path string, s Store) (*Log, error) {
 	l := &Log{StableStore: s, store: s, path: path}
 	if err := l.open(os.O_RDONLY); err != nil {
-		return nil, errors.Join(err, l.closeFiles())
+		return nil, errors.Join(err, l.CloseFiles())
 	}
 	return l, nil
 }
@@ -547,7 +543,7 @@ func (l *Log) Close() error {
 			err = l.shrink()
 		}
 	}
-	return errors.Join(err, l.closeFiles(), l.store.Close())
+	return errors.Join(err, l.CloseFiles(), l.store.Close())
 }
 
 // shrink removes the files that an empty journal does not need.
@@ -570,7 +566,8 @@ func (l *Log) shrink() error {
 	return err
 }
 
-func (l *Log) closeFiles() (err error) {
+// CloseFiles closes the journal without moving its entries.  The log store stays open.
+func (l *Log) CloseFiles() (err error) {
 	for _, f := range l.files {
 		err = errors.Join(err, f.Close())
 	}

@@ -44,7 +44,7 @@ func open(t *testing.T, path string, s Store, guard func(func() error) error) *L
 	l.limits = small
 	t.Cleanup(func() {
 		l.moving.Wait()
-		l.closeFiles()
+		l.CloseFiles()
 	})
 	return l
 }

@@ -70,7 +70,6 @@ func run(ctx context.Context, args []string) error {
 		}{
 			{"etcd", &etcd{program: *program}},
 			{"pyro-cluster", &pyroCluster{program: s.Program}},
-			{"pyro-cluster-wal", &pyroCluster{program: s.Program, flags: []string{"--log-store", "wal"}}},
 		} {
 			if err := round(ctx, s, system.name, system.cluster, rates, gaps); err != nil {
 				return fmt.Errorf("%s: %w", system.name, err)

@@ -13,12 +13,11 @@ import (
 
 type pyroCluster struct {
 	program string
-	flags   []string
 	nodes   spawn.Cluster
 }
 
 func (p *pyroCluster) start(ctx context.Context, dir string) error {
-	p.nodes = spawn.Cluster{Program: p.program, Dir: dir, Profile: "default", Flags: p.flags}
+	p.nodes = spawn.Cluster{Program: p.program, Dir: dir, Profile: "default"}
 	return p.nodes.Start(ctx, size)
 }
 

@@ -69,7 +69,7 @@ func run(ctx context.Context, args []string) error {
 	var s settings
 	fs := flag.NewFlagSet("topics", flag.ContinueOnError)
 	works := fs.String("work", "P1,P64,P256,L,F", "`workloads` to run")
-	names := fs.String("systems", "pyro-cluster,pyro-cluster-wal,jetstream,rawtcp,rawtcp+disks", "`systems` to compare")
+	names := fs.String("systems", "pyro-cluster,jetstream,rawtcp,rawtcp+disks", "`systems` to compare")
 	if err := s.Parse(fs, args); err != nil {
 		return err
 	}
@@ -88,8 +88,7 @@ func run(ctx context.Context, args []string) error {
 func (s *settings) round(ctx context.Context, name string, works []string, results *measure.Table) error {
 	systems := map[string]system{
 		"pyro-cluster": &pyroCluster{program: s.Program}, "jetstream": &jetStream{},
-		"pyro-cluster-wal": &pyroCluster{program: s.Program, flags: []string{"--log-store", "wal"}},
-		"rawtcp":           &rawTCP{}, "rawtcp+disks": &rawTCP{disks: 3},
+		"rawtcp": &rawTCP{}, "rawtcp+disks": &rawTCP{disks: 3},
 	}
 	sys, ok := systems[name]
 	if !ok {

@@ -8,15 +8,14 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/spawn"
 )
 
-// pyroCluster is this project.  Its nodes have the default settings, apart from flags.
+// pyroCluster is this project.  Its nodes have the default settings.
 type pyroCluster struct {
 	program string
-	flags   []string
 	nodes   *spawn.Cluster
 }
 
 func (p *pyroCluster) start(ctx context.Context, dir string) (func(), error) {
-	p.nodes = &spawn.Cluster{Program: p.program, Dir: dir, Profile: "default", NodeFlags: func(int) []string { return p.flags }}
+	p.nodes = &spawn.Cluster{Program: p.program, Dir: dir, Profile: "default"}
 	stop := func() { p.nodes.Stop(syscall.SIGKILL) }
 	err := p.nodes.Start(ctx, 3)
 	if err == nil {

@@ -114,8 +114,9 @@ class System(Fleet):
 
     def start_nodes(self, *names):
         for name in names:
-            store = "wal" if name == "n3" else "boltdb"
-            flags = f" --acl-file acl.yaml --log-store {store} --pprof"
+            flags = " --acl-file acl.yaml --pprof"
+            if name == "n3":  # the other nodes have the default log store
+                flags += " --log-store boltdb"
             self.start(name, Command(self.node(name, NODES[name]).line + flags))
         self.await_nodes()
 
