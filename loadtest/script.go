@@ -50,7 +50,8 @@ func (r *run) startScript(ctx context.Context) error {
 	s := &scriptRun{expected: map[string]*atomic.Int64{}}
 	r.script = s
 	opts := script.Options{
-		Path: c.Script, Python: c.Python, Processes: max(c.Processes, 1), ImportTimeout: importTimeout, TaskTimeout: timeoutsPerTask * c.Timeout,
+		Path: c.Script, Python: c.Python, Processes: max(c.Processes, 1), NoPin: c.NoPin,
+		ImportTimeout: importTimeout, TaskTimeout: timeoutsPerTask * c.Timeout,
 		// The trials of a search may share a service, so each needs its own seed to draw new ids.
 		Seed:  c.Seed + uint64(c.trial)<<32,
 		Show:  func(line string) { r.stage("%s: %s", filepath.Base(c.Script), line) },

@@ -37,6 +37,9 @@ func (c *Config) checkScript() error {
 		if c.Processes != 0 {
 			return errors.New("--processes is the number of Python processes that run a script: name a script, or leave it out")
 		}
+		if c.NoPin {
+			return errors.New("--no-pin is for the Python processes that run a script: name a script, or leave it out")
+		}
 		return nil
 	}
 	var errs []error

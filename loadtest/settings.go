@@ -28,6 +28,7 @@ type Settings struct {
 	Target       string        `yaml:"target"`
 	Script       string        `yaml:"script"`
 	Processes    int           `yaml:"processes"` // number of script processes; 0 means 1
+	NoPin        bool          `yaml:"no-pin"`    // lets the tasks of a script process use all cores
 	Call         string        `yaml:"call"`
 	Spawn        string        `yaml:"spawn"`
 	Commands     []string      `yaml:"command"`

@@ -198,6 +198,7 @@ func (f *runFlags) addShared(flags *pflag.FlagSet) {
 	flags.StringSliceVar(&f.Client, "client", nil, "client `libraries` that take turns making the calls: go, python-threads, python-asyncio (default: go)")
 	flags.IntVar(&f.Callers, "callers", f.Callers, "maximum number of calls or tasks in flight")
 	flags.IntVar(&f.Processes, "processes", 0, "`number` of Python processes that run the tasks of a script (default 1)")
+	flags.BoolVar(&f.NoPin, "no-pin", false, "let the tasks of a script use all cores.  On Linux each process keeps them on one core of its own, which is faster unless they start programs or compute outside of Python")
 	flags.IntVar(&f.Connections, "connections", 0, "maximum number of connections to each server; 0 means no limit")
 	flags.DurationVar(&f.Warmup, "warmup", f.Warmup, "length of the warm-up, which is not measured")
 	flags.DurationVar(&f.Silence, "silence-timeout", 0, "keepalive timeout, after which calls fail over (default 1s; 2s for publish)")

@@ -47,7 +47,7 @@ func loadtestSections(own section) []section {
 		{"Processes to start", []string{"spawn", "command", "next", "ready", "ready-timeout", "logs"}},
 		{"Faults", []string{"fault", "spike", "settle", "fault-exec", "fault-timeout", "dry-run"}},
 		{"Reports", []string{"html", "json", "junit", "name", "interval"}},
-		{"Load generator", []string{"warmup", "drain", "seed", "python", "processes"}},
+		{"Load generator", []string{"warmup", "drain", "seed", "python", "processes", "no-pin"}},
 		{"Workloads without a script", []string{"call", "string", "work", "replicated"}},
 		{"Clients without a script", []string{"client", "contract", "serializer", "connections", "pick", "no-hedging", "silence-timeout", "via-router"}},
 		own,

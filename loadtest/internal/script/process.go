@@ -44,9 +44,11 @@ type process struct {
 	meter  meter
 }
 
-// startProcess starts a process, whose first reply goes to imported.  The caller calls Close.
-func startProcess(opts Options, index int, out *output, imported func(reply)) (*process, error) {
-	cmd := exec.Command(opts.Python, "-B", "-u", "-c", runnerSource, opts.Path, fmt.Sprint(opts.ImportTimeout.Seconds()))
+// startProcess starts a process, whose first reply goes to imported.  core is CORE_NUMBER of runner.py.
+// The caller calls Close.
+func startProcess(opts Options, index, core int, out *output, imported func(reply)) (*process, error) {
+	cmd := exec.Command(opts.Python, "-B", "-u", "-c", runnerSource, opts.Path,
+		fmt.Sprint(opts.ImportTimeout.Seconds()), fmt.Sprint(core), fmt.Sprint(opts.Processes))
 	cmd.Env = append(cmd.Environ(), opts.Env...)
 	// The names lack PCLUSTER_, since a pyro-cluster that the script starts would warn of them.
 	cmd.Env = append(cmd.Env, fmt.Sprint("LOADTEST_PROCESS=", index), fmt.Sprint("LOADTEST_PROCESSES=", opts.Processes))

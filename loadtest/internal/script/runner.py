@@ -29,6 +29,8 @@ Message = dict[str, Any]
 
 SCRIPT = Path(sys.argv[1]).absolute()
 IMPORT_TIMEOUT = float(sys.argv[2])
+# Selects the core of this process. The processes of a run get consecutive numbers, or -1 for no pin.
+CORE_NUMBER, PROCESSES = int(sys.argv[3]), int(sys.argv[4])
 MAX_TEXT = 1000
 
 # The script may print or read, so the generator's pipes move out of its way.
@@ -250,15 +252,37 @@ class Checks:
                 stack.callback(generator.close)
 
 
+class Pin:
+    """Keeps the main thread on one core, and with it the task threads that it starts.
+
+    Threads that share the GIL gain nothing from a second core, and lose much by handing the GIL between two.
+    """
+
+    def __init__(self) -> None:
+        self._all: list[int] = []
+        if sys.platform == "linux" and CORE_NUMBER >= 0 and getattr(sys, "_is_gil_enabled", lambda: True)():
+            self._all = sorted(os.sched_getaffinity(0))
+
+    def set(self, is_pinned: bool) -> None:
+        if sys.platform == "linux" and len(self._all) >= PROCESSES:
+            own = self._all[CORE_NUMBER % len(self._all)]
+            # A sandbox may forbid this, or the core may have been taken away. The pin only adds speed.
+            with contextlib.suppress(OSError):
+                os.sched_setaffinity(0, [own] if is_pinned else self._all)
+
+
 def main() -> None:
     announce()
-    threads, checks = Threads(), Checks()
+    threads, checks, pin = Threads(), Checks(), Pin()
+    pin.set(True)
     for line in requests:
         request = msgspec.json.decode(line)
         if "task" in request:
             threads.submit(request)
         else:
+            pin.set(False)  # A check may start a server, which would inherit the pin.
             send(checks.advance(request))
+            pin.set(True)
 
 
 if __name__ == "__main__":

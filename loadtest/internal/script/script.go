@@ -27,6 +27,7 @@ type Options struct {
 	Python        string   // the interpreter, which has pyro_cluster
 	Env           []string // variables that it gets in addition, as NAME=VALUE
 	Processes     int
+	NoPin         bool   // lets the tasks of a process use all cores
 	Seed          uint64 // seeds the random numbers of the tasks
 	ImportTimeout time.Duration
 	TaskTimeout   time.Duration // a task that runs longer is cut off
@@ -84,9 +85,14 @@ func Start(ctx context.Context, opts Options) (*Script, error) {
 
 func (s *Script) importScript(ctx context.Context) error {
 	var imports []chan reply
+	firstCore := int(rand.Int32N(1 << 30)) // so that the load testers on one machine do not all take the same cores
 	for index := range s.opts.Processes {
 		imported := make(chan reply, 1)
-		p, err := startProcess(s.opts, index, s.output, func(r reply) { imported <- r })
+		core := firstCore + index
+		if s.opts.NoPin {
+			core = -1
+		}
+		p, err := startProcess(s.opts, index, core, s.output, func(r reply) { imported <- r })
 		if err != nil {
 			return err
 		}

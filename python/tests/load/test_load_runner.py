@@ -43,7 +43,7 @@ def outage():
 def runner(tmp_path):
     script = tmp_path / "my_load.py"
     script.write_text(SCRIPT)
-    command = [sys.executable, RUNNER, script, "60"]
+    command = [sys.executable, RUNNER, script, "60", "-1", "1"]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
         watchdog = threading.Timer(60, process.kill)
         watchdog.start()

@@ -281,6 +281,44 @@ def test_each_process_can_take_its_share_of_the_data(tester):
     assert sorted(each.suffix for each in tester.directory.glob("my_load.py.*")) == [".ace", ".bd"]
 
 
+CORES_SCRIPT = """
+    import threading
+
+    def note(what):
+        with open(f"{__file__}.{what}{os.environ['LOADTEST_PROCESS']}", "w") as file:
+            json.dump(sorted(os.sched_getaffinity(0)), file)
+
+    note("import")
+
+    @load.around
+    def check():
+        yield
+        note("check")
+
+    alone = threading.Lock()
+
+    @load.task
+    def work():
+        with alone:
+            note("task")
+        time.sleep(0.01)
+"""
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux pins threads")
+@pytest.mark.parametrize("flags", [[], ["--no-pin"]])
+def test_the_tasks_of_each_process_have_a_core_of_their_own(tester, flags):
+    cores = sorted(os.sched_getaffinity(0))
+    tester.run(CORES_SCRIPT, *BRIEF, "--processes", "2", *flags)
+    seen = {each.suffix: json.loads(each.read_text()) for each in tester.directory.glob("my_load.py.*")}
+    assert seen[".import0"] == seen[".import1"] == seen[".check0"] == cores
+    if flags or len(cores) < 2:
+        assert seen[".task0"] == seen[".task1"] == cores
+    else:
+        assert len(seen[".task0"]) == len(seen[".task1"]) == 1
+        assert seen[".task0"] != seen[".task1"]
+
+
 def test_a_process_that_dies_ends_the_run(tester):
     script = """
         @load.task
