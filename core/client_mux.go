@@ -107,7 +107,7 @@ func newMuxConn(c *clientConn) *muxConn {
 	c.In.PollTime = c.proxy.opts.PollTime
 	hasRawSocket := c.asker != nil
 	m.pushes = m.scatters && hasRawSocket
-	if c.In.PollTime <= 0 && hasRawSocket {
+	if hasRawSocket {
 		c.In.UseSocket()
 		m.in.send = m.push
 	}

@@ -17,7 +17,7 @@ type replyReader struct {
 	answered []*slot // calls that have their replies, and whose callers are still to be woken
 
 	interrupt readInterrupter // cancels the read of a caller that is the leader
-	send      func()          // m.push; nil with TLS or polling
+	send      func()          // m.push; nil with TLS
 
 	waking sync.WaitGroup // the callers of a wave that have not run yet
 	rest   int            // number of steps for which waves stay disabled

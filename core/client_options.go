@@ -109,8 +109,10 @@ type ProxyOptions struct {
 	// PollTime is how long a caller busy-polls the socket for its reply before it sleeps.  It
 	// applies on Linux, without TLS, to a lone caller on a multiplexed connection.  Polling saves a
 	// wake-up, up to 40 µs on a virtual machine, and costs CPU time.  A few consecutive calls may
-	// poll four times as long, so that one delay does not turn polling off.  Zero disables it; 50
-	// µs is a good choice.
+	// poll four times as long, so that one delay does not turn polling off.
+	//
+	// Zero, the default, polls for 50 µs, but only while the connection makes at least 7,000 calls a
+	// second, and not under a CPU quota.  A positive time polls at any rate, and a negative one never.
 	PollTime time.Duration
 }
 

@@ -8,7 +8,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 )
 
-// A connection is polled if PollTime asks for it.
+// A connection with few calls is polled only if PollTime asks for it.
 func TestPollTime(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {

@@ -137,7 +137,9 @@ type DaemonOptions struct {
 	// before it sleeps.  It applies on Linux, without TLS. Polling saves a wake-up, up to 40 µs on
 	// a virtual machine, and costs CPU time.  At most half of the processors poll at once.  A few
 	// consecutive waits may poll four times as long, so that one delay does not turn polling off.
-	// Zero disables it; 50 µs is a good choice.
+	//
+	// Zero, the default, polls for 50 µs, but only while a connection makes at least 7,000 calls a
+	// second, and not under a CPU quota.  A positive time polls at any rate, and a negative one never.
 	PollTime time.Duration
 }
 

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -88,7 +89,7 @@ func (n *Node) listenPyro(ctx context.Context, files openfiles.Limit) error {
 		MaxMessageBytes:         min(limits.MaxMessageBytes, maxClientBytes),
 		MaxRate:                 limits.MaxRate,
 		AcceptPickle:            n.cfg.AcceptPickle,
-		PollTime:                n.cfg.PollTime,
+		PollTime:                cmp.Or(n.cfg.PollTime, -1), // zero disables it for a node
 		Logger:                  n.log,
 		Observer:                n.metrics.served,
 	})

@@ -73,18 +73,21 @@ func newPoller(src io.Reader) *poller {
 	return p
 }
 
-// wait polls for d and reads what comes into b. It returns 0 if nothing does, or if there is an
-// error, which the next ordinary read finds.
-func (p *poller) wait(b []byte, d time.Duration) int {
+// isDue counts a wait, and reports whether to poll in it.
+func (p *poller) isDue() bool {
 	switch {
-	case p.conn == nil:
-		return 0
-	case !p.isAmongFew():
-		return 0
+	case p.conn == nil || !p.isAmongFew():
+		return false
 	case p.skip > 0:
 		p.skip--
-		return 0
+		return false
 	}
+	return true
+}
+
+// wait polls for d and reads what comes into b. It returns 0 if nothing does, or if there is an
+// error, which the next ordinary read finds.  Call it only if isDue has returned true.
+func (p *poller) wait(b []byte, d time.Duration) int {
 	defer pollers.Add(-1)
 	if spare := int32(max(runtime.GOMAXPROCS(0)/2, 1)); pollers.Add(1) > spare {
 		return 0

@@ -12,6 +12,8 @@ type poller struct{}
 
 func newPoller(io.Reader) *poller { return &poller{} }
 
+func (p *poller) isDue() bool { return false }
+
 func (p *poller) wait([]byte, time.Duration) int { return 0 }
 
 func (p *poller) unmute() {}

@@ -24,7 +24,8 @@ type Buffer struct {
 	calm int // consecutive reads that would fit into MinReadBuffer
 
 	PollTime time.Duration // see DaemonOptions.PollTime
-	poller   *poller       // nil before the first Poll
+	pace     pace
+	poller   *poller // nil until polling is first allowed
 
 	// Turn, if not nil, is called with Calls after each read, and blocks until the connection may
 	// process the bytes.  The server counts its calls in Calls, which Turn's caller resets.
@@ -87,25 +88,6 @@ func (rb *Buffer) Fill(n int) error {
 	return io.ErrNoProgress
 }
 
-// Poll busy-polls for up to PollTime if the buffer is empty.
-func (rb *Buffer) Poll() {
-	if rb.PollTime <= 0 || rb.Buffered() > 0 {
-		return
-	}
-	if rb.poller == nil {
-		rb.poller = newPoller(rb.src)
-	}
-	rb.Add(rb.poller.wait(rb.Room(), rb.PollTime))
-}
-
-// EndPolling unmutes the socket (see poller).  The buffer does that itself before each blocking
-// read.  Call it before other code reads from a socket that was polled.
-func (rb *Buffer) EndPolling() {
-	if rb.poller != nil {
-		rb.poller.unmute()
-	}
-}
-
 // read waits until src has something.
 func (rb *Buffer) read(p []byte) (int, error) {
 	rb.EndPolling()
@@ -120,14 +102,6 @@ func (rb *Buffer) UseSocket() {
 	if nc, ok := rb.src.(net.Conn); ok {
 		rb.fast = socket.NewReader(nc)
 	}
-}
-
-// FillAfter calls send and reads once, see [socket.Reader.ReadAfter].  It needs UseSocket, and a
-// buffer that is never polled.
-func (rb *Buffer) FillAfter(send func()) error {
-	n, err := rb.fast.ReadAfter(send, rb.Room())
-	rb.Add(n)
-	return err
 }
 
 // Room returns free space to read into.  Report the bytes read with Add.
@@ -187,7 +161,7 @@ func (rb *Buffer) adapt() {
 
 // Split returns a new Buffer with a copy of the unread bytes.  Slices of the old one stay valid.
 func (rb *Buffer) Split() *Buffer {
-	next := &Buffer{src: rb.src, fast: rb.fast, b: make([]byte, len(rb.b)), PollTime: rb.PollTime, poller: rb.poller, Turn: rb.Turn, Calls: rb.Calls}
+	next := &Buffer{src: rb.src, fast: rb.fast, b: make([]byte, len(rb.b)), PollTime: rb.PollTime, pace: rb.pace, poller: rb.poller, Turn: rb.Turn, Calls: rb.Calls}
 	next.w = copy(next.b, rb.b[rb.r:rb.w])
 	return next
 }

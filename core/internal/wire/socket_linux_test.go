@@ -118,18 +118,23 @@ func TestPollingGivesUp(t *testing.T) { // not parallel, as above
 	near, _ := socketPair(t)
 	p := newPoller(near)
 	p.isAmongFew() // the first wait is never polled
+	wait := func() {
+		if p.isDue() {
+			p.wait(make([]byte, 1), time.Microsecond)
+		}
+	}
 	for _, pause := range []int{2, 4, 8} {
 		for i := range slowInRow {
 			if p.skip != 0 {
 				t.Fatalf("a pause of %d waits after %d in vain, want none", p.skip, i)
 			}
-			p.wait(make([]byte, 1), time.Microsecond)
+			wait()
 		}
 		if p.skip != pause || p.muted {
 			t.Fatalf("a pause of %d waits, muted: %t; want %d, false", p.skip, p.muted, pause)
 		}
 		for range pause {
-			p.wait(make([]byte, 1), time.Microsecond)
+			wait()
 		}
 	}
 }
