@@ -193,13 +193,17 @@ func (d *connector) handshakeData(ctx context.Context) (any, error) {
 	return data, nil
 }
 
+// dialSocket opens a connection without TLS.
+func (p *Proxy) dialSocket(ctx context.Context, network, address string) (net.Conn, error) {
+	if p.opts.Dial != nil {
+		return p.opts.Dial(ctx, network, address)
+	}
+	return p.rotation.Host(ctx, network, address)
+}
+
 // dial opens the connection, TLS included.  The system's own connections have TCP_NODELAY and
 // keep-alive by Go's default.
 func (d *connector) dial(ctx context.Context, network, address string) (net.Conn, error) {
-	connect := d.proxy.opts.Dial
-	if connect == nil {
-		connect = d.proxy.rotation.Host
-	}
 	dialing := ctx
 	timeout, hasOwnTimeout := ctx.Value(dialTimeoutKey{}).(time.Duration)
 	if hasOwnTimeout {
@@ -207,7 +211,7 @@ func (d *connector) dial(ctx context.Context, network, address string) (net.Conn
 		dialing, cancel = context.WithTimeout(ctx, timeout)
 		defer cancel()
 	}
-	nc, err := connect(dialing, network, address)
+	nc, err := d.proxy.dialSocket(dialing, network, address)
 	if err == nil {
 		err = openfiles.Kept().Admit(nc, openfiles.Outgoing)
 	}

@@ -2,8 +2,15 @@ package core
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"io"
+	"slices"
 	"strings"
+	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/core/internal/dial"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/handshake"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 )
 
@@ -35,7 +42,55 @@ func (p *Proxy) CheckHealth(ctx context.Context, objects ...string) (confirmed b
 	return confirmed, err
 }
 
-var healthConfirmed = Annotations{wire.AnnotationHealthCheck: {}}
+// CheckRenewal reports whether a monitor may go on using its TLS connection, because a new one would
+// show nothing else: the server has the same TLS settings, its certificates are still valid, and it
+// accepts a connection at the same address.  That costs far less than a handshake.
+//
+// It is false without TLS, and for servers that cannot tell.  It does not compare the proxy's own
+// settings.  Call it after [Proxy.CheckHealth] has confirmed the server.
+func (p *Proxy) CheckRenewal(ctx context.Context) (isSame bool) {
+	err := p.with(ctx, true, func(taken conn) error {
+		c := taken.(*clientConn)
+		tc, hasTLS := c.Socket.(*tls.Conn)
+		if !hasTLS || !c.native || c.Pyro4 != nil || hasExpired(tc.ConnectionState()) {
+			return nil
+		}
+		answer, err := c.pingWith(ctx, noCallMeta.with(wire.AnnotationHealthCheck, nil).with(wire.AnnotationSameTLS, nil))
+		isSame = err == nil && answer.HasAnnotation(wire.AnnotationSameTLS) && p.knock(ctx, c)
+		return err
+	})
+	return err == nil && isSame
+}
+
+// hasExpired reports whether one of the peer's certificates, or a CA that has signed them, has expired.
+func hasExpired(state tls.ConnectionState) bool {
+	all := slices.Concat(state.PeerCertificates, slices.Concat(state.VerifiedChains...))
+	return slices.ContainsFunc(all, func(c *x509.Certificate) bool { return time.Now().After(c.NotAfter) })
+}
+
+// knock reports whether a new connection reaches the peer of c, and that accepts it.
+func (p *Proxy) knock(ctx context.Context, c *clientConn) bool {
+	peer := c.Socket.RemoteAddr()
+	nc, err := p.dialSocket(ctx, peer.Network(), c.endpoint)
+	if err != nil {
+		return false
+	}
+	defer nc.Close()
+	defer context.AfterFunc(ctx, func() { nc.Close() })()
+	if nc.RemoteAddr().String() != peer.String() {
+		return false
+	}
+	var echo [len(dial.Knock)]byte
+	if _, err = io.WriteString(nc, dial.Knock); err == nil {
+		_, err = io.ReadFull(nc, echo[:])
+	}
+	return err == nil && string(echo[:]) == dial.Knock
+}
+
+var (
+	healthConfirmed  = Annotations{wire.AnnotationHealthCheck: {}}
+	renewalConfirmed = Annotations{wire.AnnotationHealthCheck: {}, wire.AnnotationSameTLS: {}}
+)
 
 // answerHealthCheck returns the annotations for the answer to a PING, which may be a health check.
 func (c *serverConn) answerHealthCheck(ping wire.Message) Annotations {
@@ -52,6 +107,10 @@ func (c *serverConn) answerHealthCheck(ping wire.Message) Annotations {
 		if id != "" && c.daemon.object(id) == nil {
 			return nil
 		}
+	}
+	tc, hasTLS := c.Socket.(*tls.Conn)
+	if hasTLS && ping.HasAnnotation(wire.AnnotationSameTLS) && handshake.IsUnchanged(c.daemon.opts.TLS, tc) {
+		return renewalConfirmed
 	}
 	return healthConfirmed
 }

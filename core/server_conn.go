@@ -83,7 +83,9 @@ func (c *serverConn) serve(ctx context.Context) {
 	}()
 	c.quota.Turn(0)
 	if !c.handshake(ctx) {
-		c.daemon.observeConn(ConnFailed)
+		if !c.checksHealth.Load() { // a knock is no failure
+			c.daemon.observeConn(ConnFailed)
+		}
 		return
 	}
 	c.accepted = true

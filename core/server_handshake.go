@@ -26,7 +26,10 @@ func (c *serverConn) handshake(ctx context.Context) bool {
 		return false
 	}
 	ctx = handshake.WithClient(ctx, c.raw)
-	if err := c.handshakeTLS(ctx); err != nil {
+	if err := c.handshakeTLS(ctx); errors.Is(err, dial.ErrKnock) {
+		c.checksHealth.Store(true)
+		return false
+	} else if err != nil {
 		c.logRefused(ctx, "", err)
 		return false
 	}

@@ -80,13 +80,23 @@ func (m *meters) start(ctx context.Context, ns *Client, uris map[string]python.U
 	ctx, cancel := context.WithCancel(ctx)
 	var loop sync.WaitGroup
 	loop.Go(func() {
+		schedules := map[string]*memberstats.Schedule{}
+		for group := range uris {
+			schedules[group] = new(memberstats.Schedule)
+		}
 		for deadline.Sleep(ctx, memberstats.Interval) {
 			for group, uri := range uris {
 				stats := m.objects[group].TakeMessage()
 				stats.Report = memberstats.AddSerial(ctx, stats.Report)
 				stats.Replica = memberstats.ReplicaFrom(ctx)
+				if !schedules[group].IsDue(stats) {
+					continue
+				}
 				// The next report makes up for a lost one.
-				_ = ns.nodes.Ask(ctx, "report_stats", nil, group, uri.String(), stats)
+				var isMember bool
+				if ns.nodes.Ask(ctx, "report_stats", &isMember, group, uri.String(), stats) == nil && isMember {
+					schedules[group].Accepted(stats.Report)
+				}
 			}
 		}
 	})

@@ -117,7 +117,7 @@ func (s *Server) mayHaveAny(ctx context.Context, member string, methods []string
 		return true
 	}
 	var offered core.Metadata
-	err = s.probes.inEitherMode(ctx, uri, func(proxy *core.Proxy) (err error) {
+	err = s.probes.inEitherMode(ctx, uri, func(proxy *probeProxy) (err error) {
 		defer func() { _ = proxy.Close() }()
 		offered, err = proxy.Metadata(ctx)
 		return err

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
@@ -55,6 +56,7 @@ func (c *probeClient) check(ctx context.Context, uri python.URI, objects []strin
 	if kept != nil {
 		isConfirmed, err := kept.proxy.CheckHealth(ctx, objects...)
 		if isConfirmed {
+			c.renewIfDue(ctx, uri, address, kept)
 			return confirmed, nil
 		}
 		c.kept.drop(address, kept)
@@ -64,12 +66,13 @@ func (c *probeClient) check(ctx context.Context, uri python.URI, objects []strin
 		}
 	}
 
-	err := c.inEitherMode(ctx, uri, func(proxy *core.Proxy) error {
+	settings := c.tlsSettings()
+	err := c.inEitherMode(ctx, uri, func(proxy *probeProxy) error {
 		isConfirmed, err := proxy.CheckHealth(ctx, objects...)
 		isKept := false
 		if isConfirmed {
 			answer = confirmed
-			isKept = c.kept.add(address, proxy)
+			isKept = c.kept.add(address, &keptConnection{proxy: proxy, settings: settings})
 		}
 		if !isKept {
 			_ = proxy.Close() // The result of the ping is all that matters.
@@ -79,9 +82,31 @@ func (c *probeClient) check(ctx context.Context, uri python.URI, objects []strin
 	return answer, err
 }
 
+// renewIfDue keeps a connection for another term if a new one would show the same, which saves a TLS
+// handshake.  Otherwise the next probe connects anew.
+func (c *probeClient) renewIfDue(ctx context.Context, uri python.URI, address string, kept *keptConnection) {
+	if !c.kept.isDue(kept) {
+		return
+	}
+	isSame := kept.settings == c.tlsSettings() && kept.proxy.CheckRenewal(ctx)
+	if !isSame || !c.kept.renew(address, kept) {
+		c.kept.drop(address, kept)
+	} else if expires := kept.proxy.expires.Load(); expires != nil {
+		c.sawCertificate(uri, *expires)
+	}
+}
+
+// tlsSettings returns the node's current TLS settings, or nil.
+func (c *probeClient) tlsSettings() *tls.Config {
+	if c.opts.TLSSource != nil {
+		return c.opts.TLSSource()
+	}
+	return c.opts.TLS
+}
+
 // connect is a probe that does not keep its connection: it connects to the object and pings it.
 func (c *probeClient) connect(ctx context.Context, uri python.URI) error {
-	return c.inEitherMode(ctx, uri, func(proxy *core.Proxy) error {
+	return c.inEitherMode(ctx, uri, func(proxy *probeProxy) error {
 		defer func() { _ = proxy.Close() }()
 		return proxy.Ping(ctx)
 	})
@@ -111,7 +136,7 @@ func (c *probeClient) reach(ctx context.Context, uri python.URI) error {
 
 // inEitherMode calls ping with a new proxy, which ping must close or keep.  After a possible TLS
 // mismatch it retries in the other mode.  If both fail, the error is that of the configured mode.
-func (c *probeClient) inEitherMode(ctx context.Context, uri python.URI, ping func(*core.Proxy) error) error {
+func (c *probeClient) inEitherMode(ctx context.Context, uri python.URI, ping func(*probeProxy) error) error {
 	try := func(flipTLS bool) error {
 		err := ping(c.proxy(ctx, uri, flipTLS))
 		c.observeExpired(uri, err)
@@ -161,9 +186,15 @@ func withDialer(ctx context.Context, dial tcpdial.Func) context.Context {
 	return context.WithValue(ctx, dialerKey{}, dial)
 }
 
+// probeProxy is a proxy that remembers when the certificate of its server expires.
+type probeProxy struct {
+	*core.Proxy
+	expires atomic.Pointer[time.Time] // nil without TLS, or if nobody observes certificates
+}
+
 // proxy returns a proxy for one probe.  With flipTLS the server is not verified, so it gets no
 // credentials.
-func (c *probeClient) proxy(ctx context.Context, uri python.URI, flipTLS bool) *core.Proxy {
+func (c *probeClient) proxy(ctx context.Context, uri python.URI, flipTLS bool) *probeProxy {
 	opts := c.opts
 	if dial, ok := ctx.Value(dialerKey{}).(tcpdial.Func); ok {
 		opts.Dial = dial
@@ -175,14 +206,19 @@ func (c *probeClient) proxy(ctx context.Context, uri python.URI, flipTLS bool) *
 			opts.TLS = &tls.Config{InsecureSkipVerify: true} // the node has no CA, and only checks liveness
 		}
 	}
+	proxy := new(probeProxy)
 	if c.sawCertificate != nil {
-		c.observeCertificate(uri, &opts)
+		observeCertificate(&opts, func(expires time.Time) {
+			proxy.expires.Store(&expires)
+			c.sawCertificate(uri, expires)
+		})
 	}
-	return core.NewProxy(uri, opts)
+	proxy.Proxy = core.NewProxy(uri, opts)
+	return proxy
 }
 
 // observeCertificate makes the connections of opts report the server's certificate, if they use TLS.
-func (c *probeClient) observeCertificate(uri python.URI, opts *core.ProxyOptions) {
+func observeCertificate(opts *core.ProxyOptions, saw func(expires time.Time)) {
 	observed := func(config *tls.Config) *tls.Config {
 		if config == nil {
 			return nil
@@ -190,7 +226,7 @@ func (c *probeClient) observeCertificate(uri python.URI, opts *core.ProxyOptions
 		verify := config.VerifyConnection
 		config = config.Clone()
 		config.VerifyConnection = func(state tls.ConnectionState) error {
-			c.sawCertificate(uri, state.PeerCertificates[0].NotAfter)
+			saw(state.PeerCertificates[0].NotAfter)
 			if verify == nil {
 				return nil
 			}

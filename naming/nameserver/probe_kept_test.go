@@ -46,7 +46,7 @@ type adder struct{}
 
 func (adder) Add(a, b int) int { return a + b }
 
-func startKeptBench(t *testing.T, opts core.DaemonOptions) *keptBench {
+func startKeptBench(t *testing.T, opts core.DaemonOptions, prepare ...func(*keptBench)) *keptBench {
 	b := &keptBench{proberBench: newProberBench(), network: simnet.New(1, time.Millisecond)}
 	b.process = b.network.Start(keptHost)
 	ln, err := b.process.Listen(t.Context(), keptHost+":1")
@@ -73,6 +73,9 @@ func startKeptBench(t *testing.T, opts core.DaemonOptions) *keptBench {
 	b.Proxy.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
 		b.dials.Add(1)
 		return node.Dial(ctx, network, address)
+	}
+	for _, f := range prepare {
+		f(b)
 	}
 	b.advance = b.start(t)
 	b.advance(2*time.Second + probeInterval/2)

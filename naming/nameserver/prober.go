@@ -54,7 +54,8 @@ const daemonID = "Pyro.Daemon"
 // probe does what any client does first, so it works with every Pyro server: connect, CONNECT with
 // the object id of one member, and PING.  A server of this project confirms in its answer that it has
 // the objects of all its members ([core.Proxy.CheckHealth]).  While it does, the next probes are only
-// a PING on that connection, which is replaced twice a minute.
+// a PING on that connection.  Twice a minute it is replaced, unless it has TLS and a new one would show
+// the same ([core.Proxy.CheckRenewal]).
 //
 // Other servers get a new connection for each probe, because an open one occupies a worker of a stock
 // server.  Their members take turns.  If they have several, they are also asked for their lists of

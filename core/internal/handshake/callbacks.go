@@ -12,7 +12,7 @@ import (
 func Config(given *tls.Config) *tls.Config {
 	front := given.Clone()
 	front.GetEncryptedClientHelloKeys = withSocket(given.GetEncryptedClientHelloKeys)
-	front.GetConfigForClient = withSocket(func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+	choose := withSocket(func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		chosen := given
 		if given.GetConfigForClient != nil {
 			forClient, err := given.GetConfigForClient(hello)
@@ -27,7 +27,27 @@ func Config(given *tls.Config) *tls.Config {
 		}
 		return chosen, nil
 	})
+	front.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		paced, isPaced := hello.Conn.(*pacedConn)
+		chosen, err := choose(hello)
+		if isPaced {
+			paced.chosen = chosen
+		}
+		return chosen, err
+	}
 	return front
+}
+
+// IsUnchanged reports whether front, which is from [Config], would still choose the configuration with
+// which tc has done its handshake.  It is false if a callback supplies the certificate.
+func IsUnchanged(front *tls.Config, tc *tls.Conn) bool {
+	paced, isPaced := tc.NetConn().(*pacedConn)
+	if !isPaced || paced.chosen == nil || paced.chosen.GetCertificate != nil {
+		return false
+	}
+	defer func() { _ = recover() }() // The program's callback may need a real client's hello.
+	chosen, err := front.GetConfigForClient(&tls.ClientHelloInfo{ServerName: tc.ConnectionState().ServerName, Conn: paced.Conn})
+	return err == nil && chosen == paced.chosen
 }
 
 // withSocket hides pacedConn from a callback, which may be nil.

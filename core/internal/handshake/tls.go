@@ -38,7 +38,8 @@ func (q *Queue) TLS(ctx context.Context, tc *tls.Conn) error {
 // client holds no turn while the server waits for it.
 type pacedConn struct {
 	net.Conn
-	steps *steps // nil outside the handshake
+	steps  *steps      // nil outside the handshake
+	chosen *tls.Config // the configuration of the handshake
 }
 
 func (c *pacedConn) Read(b []byte) (int, error) {

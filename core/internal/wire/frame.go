@@ -91,6 +91,7 @@ const (
 	AnnotationNoSession   = "PCNS"
 	AnnotationCancel      = "PCCN"
 	AnnotationHealthCheck = "PCHC"
+	AnnotationSameTLS     = "PCHT"
 	AnnotationPushback    = "PCHB"
 	AnnotationServerToken = "PCTK"
 )

@@ -40,6 +40,7 @@ CUT_OFF = "PCCO"  # asks a node that is cut off to refuse a call of the event se
 OUTCOMES = "PCFL"  # the calls of a group that have failed since the last report
 MEMBER_LIST = "PCML"  # asks for a delta to the list with this token
 HEALTH_CHECK = "PCHC"  # in a PING, the objects that the server should have; in the answer, it confirms them
+SAME_TLS = "PCHT"  # in a health check and its answer: a new connection would get the same TLS settings
 UNREADY = "PCUR"  # in a join, why the member is not ready
 CALLER = "PCWH"  # who has called a replicated object
 DELTA = "PCTB"  # the leader asks a replica for a delta: its id, and the mark of the latest commit

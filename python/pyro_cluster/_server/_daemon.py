@@ -34,6 +34,7 @@ from ._multiplexer import Host, Multiplexer
 from ._on_loop import OnLoop
 from ._reactor import REACTOR
 from ._stats import NOT_EXECUTED, STATS, UNKNOWN
+from ._tls import Knocked, answer_knock, is_unchanged
 
 log = logging.getLogger("pyro_cluster.serve")
 
@@ -279,6 +280,8 @@ class Daemon:
                     connection.end_drain_notices()
                     self._connections.discard(connection)
                     self._release_iterators(connection)
+        except Knocked:
+            end = ""
         except ssl.SSLError as error:
             was_closed = end == "closed" and isinstance(error, ssl.SSLEOFError | ssl.SSLZeroReturnError)
             was_reset_before_handshake = error.errno == errno.ENOTCONN
@@ -287,7 +290,8 @@ class Daemon:
         except (OSError, errors.CommunicationError) as error:
             log.debug("connection from %s ended: %s", peer, error)
         finally:
-            STATS.count_connection(end, plain)
+            if end:
+                STATS.count_connection(end, plain)
 
     def _release_iterators(self, connection: Connection) -> None:
         """Deal with the iterators of a connection that has ended, in the thread that has run their steps."""
@@ -306,6 +310,7 @@ class Daemon:
         keep_alive(sock)
         sock.settimeout(_HANDSHAKE_TIMEOUT)
         if context := self._tls():
+            answer_knock(sock)
             sock = context.wrap_socket(sock, server_side=True)
         return Connection(sock, peer)
 
@@ -448,6 +453,8 @@ class Daemon:
             connection.idle_since = self._activity.end()
         elif self._confirms_health(bytes(objects)):
             annotations[_annotations.HEALTH_CHECK] = b""
+            if _annotations.SAME_TLS in request.annotations and is_unchanged(self._tls, connection.sock):
+                annotations[_annotations.SAME_TLS] = b""
         connection.send(reply_to(request, b"pong", annotations, kind=protocol.MSG_PING))
 
     def _confirms_health(self, objects: bytes) -> bool:

@@ -14,6 +14,10 @@ from ._reactor import REACTOR
 log = logging.getLogger("pyro_cluster.serve")
 
 _INTERVAL = 2.0
+# A member without news reports only this often. After news, the nodes need regular reports for _ACTIVE_FOR seconds,
+# since they judge a service by how long it has been calm. Go's memberstats.Schedule has the same rule.
+_IDLE_INTERVAL = 8.0
+_ACTIVE_FOR = 62.0
 
 
 class Reporter:
@@ -22,6 +26,8 @@ class Reporter:
     def __init__(self, client: Client, uri: str, dispatcher: Dispatcher) -> None:
         self._client, self._uri, self._dispatcher = client, uri, dispatcher
         self._started, self._closed = time.monotonic(), False
+        self._accepted: dict[str, object] | None = None  # the latest counts that a node has taken
+        self._accepted_at = self._active_until = -math.inf
         REACTOR.call_later(_INTERVAL, self._report)
 
     def close(self) -> None:
@@ -44,13 +50,22 @@ class Reporter:
             "error": text,
             "error_age": now - failed if text else 0.0,
         }
-        try:
-            run(
-                self._client.read(
-                    "report_stats", dispatcher.name, self._uri, stats, obj="Pyro.Cluster", timeout=_INTERVAL
-                )
-            )
-        except Exception as error:  # noqa: BLE001 - the next report makes up for this one
-            log.debug("%s: cannot report the statistics: %s", dispatcher.name, error)
+        counts = totals | {"raised": None, "rejected": None}
+        has_new_counts = totals["calls"] if self._accepted is None else counts != self._accepted
+        if running or has_new_counts or totals["raised"] or totals["rejected"]:
+            self._active_until = now + _ACTIVE_FOR
+        is_due = now < self._active_until or now - self._accepted_at > _IDLE_INTERVAL - _INTERVAL / 2
+        if is_due and self._send(stats):
+            self._accepted, self._accepted_at = counts, now
         if not self._closed:
             REACTOR.call_later(_INTERVAL, self._report)
+
+    def _send(self, stats: dict[str, object]) -> bool:
+        """Send a report, and return whether a node has taken it."""
+        name = self._dispatcher.name
+        try:
+            sending = self._client.read("report_stats", name, self._uri, stats, obj="Pyro.Cluster", timeout=_INTERVAL)
+            return bool(run(sending))
+        except Exception as error:  # noqa: BLE001 - the next report makes up for this one
+            log.debug("%s: cannot report the statistics: %s", name, error)
+            return False

@@ -1,8 +1,9 @@
-"""Decides which TLS a server requires."""
+"""Decides which TLS a server requires, and spares health checks its handshakes."""
 
 from __future__ import annotations
 
 import logging
+import socket
 import ssl
 from collections.abc import Callable
 
@@ -10,9 +11,16 @@ import Pyro5
 import Pyro5.socketutil
 
 from .._settings._config import Config
+from .._settings._credentials import Reloading
 from .._settings._mistakes import TLS_CA, mistake_in
 
 log = logging.getLogger("pyro_cluster.serve")
+
+_KNOCK = b"\x16PCHT"  # what a health check sends in place of a handshake, to see that the server accepts connections
+
+
+class Knocked(Exception):
+    """The connection was only a knock, which has been answered."""
 
 
 def choose_tls(
@@ -48,3 +56,18 @@ def choose_tls(
     elif mistake := mistake_in(TLS_CA):
         log.warning("%s: this server listens in plain text: %s", name, mistake)
     return lambda: None
+
+
+def is_unchanged(source: Callable[[], ssl.SSLContext | None], sock: socket.socket) -> bool:
+    """Report whether a new connection would get the same certificates as this one.
+
+    That is known only for contexts made from files, since a program may load other certificates into its own.
+    """
+    return isinstance(source, Reloading) and isinstance(sock, ssl.SSLSocket) and source() is sock.context
+
+
+def answer_knock(sock: socket.socket) -> None:
+    """Wait for the first bytes of a connection. If they are a knock, echo it and raise `Knocked`."""
+    if sock.recv(len(_KNOCK), socket.MSG_PEEK) == _KNOCK:
+        sock.sendall(sock.recv(len(_KNOCK)))
+        raise Knocked

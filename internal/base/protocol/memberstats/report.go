@@ -12,6 +12,9 @@ import (
 const (
 	// Interval is the time between two reports of a member.
 	Interval = 2 * time.Second
+	// idleInterval replaces it for a member that has had no news for maxIdle.  Two of them are
+	// shorter than staleAfter, so one report may get lost between the nodes.
+	idleInterval = 4 * Interval
 
 	slowCall = 500 * time.Millisecond // the Python package has the same
 	// timedOut is the share of its deadline after which a canceled call has timed out.  The caller's
