@@ -5,7 +5,7 @@ from fastapi import FastAPI, HTTPException, Request
 from fastapi.responses import JSONResponse
 from library import Book, Library, NewBook
 
-cluster = pc.aio.connect(lazy=True, multiplex=True)
+cluster = pc.aio.connect(lazy=True)
 library = cluster.proxy("library", Library, timeout=5)
 app = FastAPI()
 

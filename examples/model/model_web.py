@@ -9,7 +9,7 @@ from fastapi import FastAPI, HTTPException, Query
 from fastapi.responses import StreamingResponse
 from model import Model
 
-cluster = pc.aio.connect(lazy=True, multiplex=True)
+cluster = pc.aio.connect(lazy=True)
 model = cluster.proxy("model", Model, timeout=5)
 app = FastAPI()
 

@@ -2,7 +2,7 @@
 
 The systems take turns, and each figure is the median of its rounds. "multiplexed" is this package with multiplex=True,
 and "grpcio" is grpc.aio at both ends. Open files and threads are read from /proc, so those rows need Linux.
-In them and in the row of latency, a ratio below 1 is the better one.
+In them and in the rows of times, a ratio below 1 is the better one.
 """
 
 from __future__ import annotations
@@ -43,17 +43,20 @@ SLEEP = 1  # seconds
 SLOW_TASKS = 1000
 LARGE = 16 << 20  # bytes
 WARM_UP = 0.5  # seconds
+SLOW_WARM_UP = 6 * SLEEP + WARM_UP  # A system may raise its limit of calls with each round trip.
+RAMPED_UP = 900  # replies within one sleep
 
 ONE_TASK = "calls per second: add, 1 task"
 MANY_TASKS = f"calls per second: add, {TASKS} tasks"
 SLOW_CALLS = f"calls per second: sleep of {SLEEP} s, {SLOW_TASKS:,} tasks"
+RAMP = f"ms until those tasks get {RAMPED_UP} replies in {SLEEP} s"
 FILES = "open files of that client"
 THREADS = "threads of its three servers"
 LATENCY = f"longest add beside replies of {LARGE >> 20} MiB, ms"
-GROUP_ROWS = ONE_TASK, MANY_TASKS, SLOW_CALLS, FILES, THREADS
+GROUP_ROWS = ONE_TASK, MANY_TASKS, SLOW_CALLS, RAMP, FILES, THREADS
 WITH_TLS = "mTLS, "
 ROWS = *GROUP_ROWS, LATENCY, *(WITH_TLS + row for row in GROUP_ROWS)
-RATIOS = ("multiplexed", "pyro_cluster"), ("multiplexed", "grpcio"), ("multiplexed", "Ice")
+RATIOS = ("pyro_cluster", "grpcio"), ("pyro_cluster", "Ice"), ("multiplexed", "pyro_cluster"), ("multiplexed", "grpcio")
 
 
 @dataclass
@@ -207,8 +210,8 @@ async def under_load(group: Group, add: AsyncAdd, tasks: int, warm_up: float, se
     calls = 0
     has_ended = False
     failures: Counter[str] = Counter()
-    # The tasks start one by one in the first half of the warm-up, so that their calls do not come in waves.
-    callers = [asyncio.create_task(caller(warm_up / 2 * i / tasks)) for i in range(tasks)]
+    # The tasks start one by one early in the warm-up, so that their calls do not come in waves.
+    callers = [asyncio.create_task(caller(min(warm_up / 2, SLEEP) * i / tasks)) for i in range(tasks)]
     await asyncio.sleep(warm_up)
 
     calls = 0
@@ -230,9 +233,18 @@ async def under_load(group: Group, add: AsyncAdd, tasks: int, warm_up: float, se
 
 
 async def slow_calls(group: Group, client: Client, seconds: float) -> Figures:
+    async def timed_add(a: int, b: int) -> Any:
+        result = await client.slow_add(a, b)
+        replies.append(time.perf_counter() - began)
+        return result
+
+    replies: list[float] = []
+    began = time.perf_counter()
     seconds = SLEEP * math.ceil(seconds / SLEEP)  # the replies come in a pattern that repeats with each sleep
-    rate, files, threads = await under_load(group, client.slow_add, SLOW_TASKS, 2 * SLEEP + WARM_UP, seconds)
-    return {SLOW_CALLS: rate, FILES: files, THREADS: threads}
+    rate, files, threads = await under_load(group, timed_add, SLOW_TASKS, SLOW_WARM_UP, seconds)
+    windows = zip(replies, replies[RAMPED_UP - 1 :], strict=False)
+    ramp = next((last for first, last in windows if last - first <= SLEEP), 0.0)  # 0 if the rate is never reached
+    return {SLOW_CALLS: rate, RAMP: 1000 * ramp, FILES: files, THREADS: threads}
 
 
 async def fast_calls(group: Group, client: Client, seconds: float) -> Figures:

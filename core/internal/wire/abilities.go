@@ -31,7 +31,7 @@ const (
 	// AbilityDrainNotices means that the client reads the notice with PCDR on a plain connection too.
 	AbilityDrainNotices = 1 << 3
 
-	// The flag 1 << 4 is taken: with it, the Python package asks a Python server to multiplex.
+	// The flags 1 << 4 and 1 << 5 are taken: with them, the Python package asks a Python server to multiplex.
 )
 
 // The values of annotation PCAB for a multiplexed connection.

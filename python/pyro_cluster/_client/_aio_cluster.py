@@ -36,7 +36,7 @@ def connect(
     interceptors: Iterable[Interceptor] = ...,
     lazy: Literal[True],
     zone: str | None = ...,
-    multiplex: bool = ...,
+    multiplex: bool | None = ...,
 ) -> _LazyCluster: ...
 
 
@@ -52,7 +52,7 @@ def connect(
     interceptors: Iterable[Interceptor] = ...,
     lazy: Literal[False] = ...,
     zone: str | None = ...,
-    multiplex: bool = ...,
+    multiplex: bool | None = ...,
 ) -> Coroutine[Any, Any, Cluster]: ...
 
 
@@ -67,7 +67,7 @@ def connect(
     interceptors: Iterable[Interceptor] = (),
     lazy: bool = False,
     zone: str | None = None,
-    multiplex: bool = False,
+    multiplex: bool | None = None,
 ) -> Awaitable[Cluster]:
     """Connect to a cluster from asyncio, and check that a node answers.
 
@@ -84,7 +84,7 @@ def connect(
         timeout: Seconds for each call, retries included. `math.inf` means no limit. If you leave it out, it is
             `PCLUSTER_TIMEOUT`, then the context's timeout, and then 10.
         max_connections: The number of calls that may be in flight to each object. If you leave it out, the limit is 64
-            for each member, or 16 in all if a member is a stock Pyro5 server.
+            for each member, or 16 in all if a member is a stock Pyro5 server, and `multiplex` can raise it.
         interceptors: Functions that take an `Invocation` and return a plain context manager, which surrounds each call
             of a proxy. They must not block. By default there are none.
         lazy: Whether to open nothing until the first use, so that this function cannot fail in an outage. It then needs
@@ -92,9 +92,10 @@ def connect(
             node must answer.
         zone: The zone in which this program runs. Its calls go to the members of a group that have the same `zone`, and
             to the others only if none of those can take them. By default all members are alike.
-        multiplex: Whether concurrent calls share one connection to each Python server. The default
-            limit is then 1,024 calls in flight for each such server. Other servers and replicated objects keep a
-            connection for each call, as all do by default.
+        multiplex: Which concurrent calls share one connection to a Python server. By default, only calls of `async def`
+            methods do that would otherwise wait, and timely replies raise the limit to 1,024 calls for each server.
+            With `True`, all calls do, and that limit holds from the start, except while calls time out. With `False`,
+            none do. Other servers and replicated objects always have a connection for each call.
 
     Returns:
         A coroutine that returns the connection, or with `lazy` the connection itself. That belongs to the event loop

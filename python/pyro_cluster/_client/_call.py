@@ -85,6 +85,10 @@ class Call:
     first_wait = PROBE_AFTER
     """Seconds for which the fast path waits for the reply."""
 
+    may_multiplex = False
+    """Whether the call's slot allows a lane. By default only an extra slot does, and with ``multiplex=True`` any."""
+    has_bulky_reply = False
+    """Whether the reply is large, or is an iterator, which takes a thread of the server."""
     needs_plain = False
     """Whether the request must not share a multiplexed connection, because it is large or one-way."""
     has_dumped_arguments = False
@@ -183,6 +187,10 @@ class Call:
     @property
     def name(self) -> str:
         return self.method.name
+
+    @property
+    def wants_lane(self) -> bool:
+        return self.may_multiplex and not self.needs_plain
 
     @property
     def maybe_ran(self) -> bool:

@@ -20,6 +20,7 @@ from ._call import BLOCKS_OTHER_CALLS, DESCRIBE, OUTER_DEADLINE, Call
 from ._connect import join_session
 from ._fast_path import first_attempt
 from ._group import Group
+from ._multiplexing import needs_preparation
 from ._slow_path import SlowPath
 
 
@@ -48,13 +49,17 @@ async def _call(group: Group, call: Call) -> Any:
     if BLOCKS_OTHER_CALLS.get() is not None:
         _nest(group, call)
 
-    slots = group.slots
+    slots, extra_slots = group.slots, group.extra_slots
+    if group.always_multiplexes:
+        call.may_multiplex = True
     try:
         if call.session:
             await join_session(group, call, call.session)
         if call.queued and not slots.enqueue(call):
             await group.wait_for_slot(call, slots)
             now = time.monotonic()
+        if extra_slots is not None:
+            extra_slots.begin(call, now)
 
         if group.is_stale:
             await group.refresh(call)
@@ -77,13 +82,15 @@ async def _call(group: Group, call: Call) -> Any:
         if member is not None:
             if group.tracer:
                 group.tracer.chosen(call, member)
-            needs_plain_slot = group.plain_slots is not None and not member.multiplexes
-            results = None if needs_plain_slot else await first_attempt(group, call, member, now)
+            is_unprepared = call.may_multiplex and needs_preparation(group, call, member)
+            results = None if is_unprepared else await first_attempt(group, call, member, now)
             if results:
+                group.note_reply(call)
                 _finish(group, call)
                 return results[0]
 
         result = await SlowPath(group, call).go_on(None if call.attempts else member)
+        group.note_reply(call)
         _finish(group, call)  # This is not in a finally clause, where Ctrl-C could skip it.
     except BaseException as error:
         _abandon(group, call, error)
@@ -118,6 +125,10 @@ def _finish(group: Group, call: Call) -> None:
 
 
 def _abandon(group: Group, call: Call, error: BaseException) -> None:
+    if call.has_raised:
+        group.note_reply(call)
+    elif call.maybe_ran:
+        group.note_unknown_outcome(call)
     _finish(group, call)
     group.failures.count(call, error)
     for attempt in call.attempts:

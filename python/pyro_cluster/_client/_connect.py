@@ -102,7 +102,7 @@ def _learned_timeout(group: Group, call: Call, member: Member) -> float:
 
 async def _open(group: Group, call: Call, member: Member) -> Connection:
     # A member that has not multiplexed is asked again, since another kind of server may have taken its address.
-    return await dial(group, call, member, multiplex=member.multiplexes is False and not call.needs_plain)
+    return await dial(group, call, member, multiplex=member.multiplexes is False and call.wants_lane)
 
 
 async def dial(group: Group, call: Call, member: Member, multiplex: bool) -> Connection:
@@ -167,7 +167,7 @@ async def from_session(group: Group, call: Call, member: Member, session: Sessio
     Returns None if another call has connected the session meanwhile. This call then has its turn, and starts anew.
     """
     if session.member is None:
-        idle = member.take(time.monotonic(), plain=call.needs_plain)
+        idle = member.take(time.monotonic(), plain=not call.wants_lane)
     elif session.has_turn(call):
         idle = session.connection
     else:

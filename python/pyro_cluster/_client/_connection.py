@@ -66,6 +66,9 @@ class Metadata:
         self.has_shared_state = self.is_replicated or _contract.Contract.NUMBERED in self.contracts.values()
         """Whether it is a replicated object, in Python or in Go."""
         self.is_forwarded = self.is_replicated or _annotations.FORWARDED in annotations
+        listed = b"" if self.is_forwarded else bytes(annotations.get(_annotations.THREADLESS, b""))
+        self.threadless = frozenset(listed.decode(errors="replace").splitlines())
+        """The methods whose calls on a multiplexed connection need no thread of the server."""
         self.derived: dict[Any, Any] = {}
         """A cache of values derived from this metadata, such as the route of each method."""
 
@@ -128,11 +131,11 @@ class Connection:
         return self.holder is not None and self.holder() is None
 
     async def handshake(
-        self, object_id: str, value: object, deadline: float, token: bytes = b"", multiplex: bool = False
+        self, object_id: str, value: object, deadline: float, token: bytes = b"", flags: int = 0
     ) -> None:
         payload = self.serializer.dumps({"handshake": value, "object": object_id})
         # ABILITIES asks for the annotations of core/DESIGN.md.
-        abilities = bytes([_annotations.TAKES_DRAIN_NOTICES | (_annotations.MULTIPLEXED if multiplex else 0)])
+        abilities = bytes([_annotations.TAKES_DRAIN_NOTICES | flags])
         annotations = {_annotations.ABILITIES: abilities, _annotations.NO_SESSION: b"", _annotations.PACKED: b""}
         if token:
             annotations[_annotations.SERVER_TOKEN] = token

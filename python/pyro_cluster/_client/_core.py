@@ -75,13 +75,13 @@ class Client:
         max_connections: int = DEFAULT_MAX_CONNECTIONS,
         interceptors: Iterable[Interceptor] = (),
         zone: str | None = None,
-        multiplex: bool = False,
+        multiplex: bool | None = False,
     ) -> None:
         check_zone(zone)
         if max_connections < 1:
             raise ValueError(f"max_connections must be at least 1, got {max_connections!r}")
-        if not isinstance(multiplex, bool):
-            raise TypeError(f"multiplex must be True or False, got {multiplex!r}")
+        if not isinstance(multiplex, bool | None):
+            raise TypeError(f"multiplex must be True or False, or None for the default, got {multiplex!r}")
         self._interceptors = check_interceptors(interceptors)
         self.config = config
         self.runtime = runtime

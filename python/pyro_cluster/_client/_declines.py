@@ -28,7 +28,7 @@ class Declines:
         if len(self.members) >= _MAX_DECLINES or time.monotonic() >= self._call.deadline:
             return False
         if self._paid < len(self.members):
-            if not group.retry_budget.take(group.calls, at_least=group.slots.count_recent_calls()):
+            if not group.retry_budget.take(group.calls, at_least=group.count_recent_calls()):
                 return False
             self._paid += 1
         return True

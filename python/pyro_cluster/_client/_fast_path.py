@@ -27,9 +27,9 @@ _MAX_SECONDS = 4_000_000  # A longer timeout, in milliseconds, might not fit int
 async def first_attempt(group: Group, call: Call, member: Member, now: float) -> list[Any] | None:
     """Return a list with the result, or None if the slow path has to go on.
 
-    The call then has an open attempt if its request was sent, and is otherwise untouched.
+    The call then has an open attempt if its request was sent, and otherwise none.
     """
-    connection = member.take_ready(now)
+    connection = member.take_ready(now, not call.may_multiplex)
     if connection is None:
         return None
     route: Route | None = connection.metadata.derived.get(call.method)
@@ -42,9 +42,11 @@ async def first_attempt(group: Group, call: Call, member: Member, now: float) ->
     except BaseException:
         member.release(connection)
         raise
-    if connection.is_lane and len(request) > MAX_MULTIPLEXED_REQUEST:
-        member.release(connection)
-        return None
+    if len(request) > MAX_MULTIPLEXED_REQUEST:
+        call.needs_plain = True
+        if connection.is_lane:
+            member.release(connection)
+            return None
 
     if group.tracer:
         group.tracer.sent(call, member, expects_reply=True)
@@ -58,6 +60,8 @@ async def first_attempt(group: Group, call: Call, member: Member, now: float) ->
             until = now + call.first_wait if seconds_left > call.first_wait else call.deadline
             received = await connection.stream.receive(until)
             ended = time.monotonic()
+            if len(received) > MAX_MULTIPLEXED_REQUEST:  # A lane joins the pieces that have arrived.
+                call.has_bulky_reply = True
             results = connection.take_fast_reply(received, ended, call.typed)
     except TRANSPORT_ERRORS as error:
         _leave_open(call, member, connection, route, now).note_error(error)

@@ -14,6 +14,7 @@ from .._io._runtime import log
 from . import _budget
 from ._call import TIMEOUT, Call
 from ._connection import Metadata
+from ._extra_slots import ExtraSlots, Fallback
 from ._keys import Keys
 from ._member import Dialer, Member
 from ._policy import Policy
@@ -26,6 +27,7 @@ from ._tracer import Tracer
 # fill.
 CALLS_PER_OWN_SERVER = 64
 CALLS_PER_MULTIPLEXING_SERVER = 1024
+_EXTRA_CALLS_PER_SERVER = CALLS_PER_MULTIPLEXING_SERVER - CALLS_PER_OWN_SERVER
 _LEAST_SLOTS = 16
 
 _LONG_WAIT = 2.0  # seconds in the queue after which the default limit is worth a warning
@@ -40,7 +42,8 @@ class Group:
     is_stale = PerProcess(lambda _: False)
     """Whether the next call has to refresh the list of members."""
     plain_slots = PerProcess[Slots | None](lambda _: None)
-    """Once a member multiplexes, ``slots`` are too many for plain connections. Their calls then take one of these too."""
+    """With ``multiplex=True``, ``slots`` are too many for plain connections. Their calls take one of these too."""
+    _fallback = PerProcess(lambda _: Fallback())
 
     def __init__(self, name: str, dialer: Dialer, policy: Policy) -> None:
         self.name = name
@@ -51,7 +54,7 @@ class Group:
         self.metadata: Metadata | None = None  # the metadata of the member that was called last
         self.serializer_id: int = dialer.serializer.serializer_id
         self.runtime = dialer.runtime
-        self.asks_to_multiplex = dialer.multiplex and not policy.calls_nodes
+        self.always_multiplexes = bool(dialer.multiplex) and not policy.calls_nodes
         self.interceptors: tuple[Interceptor, ...] = ()
         self.tracer: Tracer | None = None
         self.used = 0.0
@@ -68,6 +71,11 @@ class Group:
     def slots(self) -> Slots:
         may_grow = self.dialer.has_default_limit and not self.policy.calls_nodes
         return Slots(self.runtime, self.dialer.max_connections, self._most_plain_calls if may_grow else None)
+
+    @PerProcess
+    def extra_slots(self) -> ExtraSlots | None:
+        may_earn = self.dialer.multiplex is not False and self.dialer.has_default_limit and not self.policy.calls_nodes
+        return ExtraSlots(self.slots, self._most_extra_calls) if may_earn else None
 
     @PerProcess
     def subset(self) -> Subset:
@@ -98,6 +106,8 @@ class Group:
         """Return the limit for plain connections. It stays low until a handshake has shown what the servers are."""
         if self._has_stock_member() or all(member.metadata is None for member in self.members):
             return self.dialer.max_connections
+        if not self.always_multiplexes:
+            return CALLS_PER_OWN_SERVER * len(self.members)
         # If all members multiplex, the limit is for large and one-way requests.
         servers = sum(not member.multiplexes for member in self.members) or len(self.members)
         return CALLS_PER_OWN_SERVER * servers
@@ -109,16 +119,54 @@ class Group:
         return self._plain_limit_of_members() + sum(map(_count_plain_calls, former))
 
     def _most_calls(self) -> int:
-        """Return the limit of calls in flight to a group in which some member multiplexes."""
-        if not self.dialer.has_default_limit:
+        """Return the limit of ``slots`` for ``multiplex=True``, once some member multiplexes."""
+        if self.extra_slots is None:
             return self.dialer.max_connections
-        limit = CALLS_PER_MULTIPLEXING_SERVER * sum(bool(member.multiplexes) for member in self.members)
+        servers = sum(bool(member.multiplexes) for member in self.members)
+        limit = CALLS_PER_OWN_SERVER * servers
+        if not self._fallback.is_active:
+            limit += max(_EXTRA_CALLS_PER_SERVER * servers - self.extra_slots.in_use, 0)
         if not limit or any(member.multiplexes is False for member in self.members):
             limit += self._plain_limit_of_members()
         return limit + sum(len(member.calls) for member in self._list_own_former_members())
 
+    def _most_extra_calls(self, method: str) -> int:
+        """Return the limit of extra slots, which is 0 if the method may have none."""
+        if self.always_multiplexes:
+            servers = sum(bool(member.multiplexes) for member in self.members) if self._fallback.is_active else 0
+        elif any(member.needs_thread_for(method) for member in self.members):
+            servers = 0
+        else:
+            servers = sum(member.metadata is not None for member in self.members)
+        return _EXTRA_CALLS_PER_SERVER * servers
+
+    def count_recent_calls(self) -> int:
+        """Return about the most calls that were recently in flight."""
+        return self.slots.count_recent_calls() + (self.extra_slots.count_earned() if self.extra_slots else 0)
+
+    def note_reply(self, call: Call) -> None:
+        if self.extra_slots is not None:
+            self.extra_slots.note_reply(call)
+            if self.always_multiplexes:
+                self._fallback.note_reply(call)
+
+    def note_refusal(self, call: Call) -> None:
+        """Note that a server is full, or cannot take a call on a lane."""
+        if self.extra_slots is not None:
+            self.extra_slots.take_away(call)
+
+    def note_unknown_outcome(self, call: Call) -> None:
+        if self.extra_slots is None:
+            return
+        self.extra_slots.take_away(call)
+        if self.always_multiplexes and time.monotonic() >= call.deadline:
+            self._fallback.note_timeout(call)
+            self.slots.resize()
+
     def note_multiplexing(self) -> None:
-        """Raise the limit of calls in flight, because a member has agreed to multiplex."""
+        """With ``multiplex=True``, raise the limit of calls in flight, because a member has agreed to multiplex."""
+        if not self.always_multiplexes:
+            return
         if not self.slots.grows_at_once:
             self.slots.grow_at_once(min(self.dialer.max_connections, _LEAST_SLOTS), self._most_calls)
             if self.dialer.has_default_limit and self.plain_slots is None:
@@ -163,6 +211,9 @@ class Group:
         self.slots.release(call)
         if self.plain_slots is not None:
             self.plain_slots.release(call)
+        if self.extra_slots is not None:
+            self.extra_slots.release(call)
+            call.may_multiplex = self.always_multiplexes
 
     async def wait_for_slot(self, call: Call, slots: Slots) -> None:
         """Wait until a call that has joined the queue has a slot. Raise if it would start too late."""
@@ -170,9 +221,13 @@ class Group:
         if self.metadata and name in self.metadata.time_limits:
             deadline = min(deadline, call.started + self.metadata.time_limits[name])
         arrived = time.monotonic()
-        is_admitted = await slots.wait_in_queue(call, name, deadline)
+        extra_slots = self.extra_slots if slots is self.slots and self._may_get_extra_slot(call) else None
+        if extra_slots is None:
+            is_admitted = await slots.wait_in_queue(call, name, deadline)
+        else:
+            is_admitted = await self._wait_for_either_slot(call, extra_slots, deadline)
         now = time.monotonic()
-        if now - arrived >= _LONG_WAIT:
+        if now - arrived >= _LONG_WAIT and not (extra_slots and extra_slots.is_growing(name)):
             self._warn_of_default_limit(now - arrived, slots.permits)
         if is_admitted:
             return
@@ -181,6 +236,21 @@ class Group:
             f"which leaves too little of its timeout of {deadline - call.started:.3g} s"
         )
         raise call.failure(self.name, reason, TIMEOUT if now >= deadline else Code.OVERLOADED)
+
+    def _may_get_extra_slot(self, call: Call) -> bool:
+        if self.always_multiplexes:
+            return self._fallback.is_active
+        return not call.needs_plain and not any(member.needs_thread_for(call.name) for member in self.members)
+
+    async def _wait_for_either_slot(self, call: Call, extra_slots: ExtraSlots, deadline: float) -> bool:
+        if self.always_multiplexes and self.slots.count_tickets() > self._most_calls():
+            self._fallback.note_wait()
+        try:
+            extra_slots.enqueue(call)
+            return await self.slots.wait_in_queue(call, call.name, deadline)
+        finally:
+            extra_slots.dequeue(call)
+            call.may_multiplex = self.always_multiplexes or extra_slots.holds(call)
 
     def _warn_of_default_limit(self, waited: float, limit: int) -> None:
         dialer = self.dialer
@@ -204,4 +274,4 @@ class Group:
 def _count_plain_calls(member: Member) -> int:
     if not member.multiplexes:
         return len(member.calls)
-    return sum(isinstance(call, Call) and call.needs_plain for call in member.calls)
+    return sum(isinstance(call, Call) and not call.wants_lane for call in member.calls)

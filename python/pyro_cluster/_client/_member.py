@@ -15,6 +15,7 @@ from Pyro5 import protocol
 from Pyro5.core import URI
 from Pyro5.errors import CommunicationError
 
+from .._codec import _annotations
 from .._codec._codes import Code, code_of
 from .._codec._values import Serializer
 from .._io._asyncio import AsyncioRuntime
@@ -59,7 +60,7 @@ class Dialer:
     secret: Callable[[], str | None]
     is_node: Callable[[str], bool]
     zone: str | None
-    multiplex: bool
+    multiplex: bool | None
     warned_of: set[str]
     """The subjects of the warnings that a client logs only once. All its dialers share the set."""
 
@@ -159,8 +160,8 @@ class Member:
         return not (self.ejected or self.fallback or self.failures.outlier)
 
     def has_idle_connection(self, holder: Holder | None) -> bool:
-        if self.multiplexes:
-            return self.has_free_lane()
+        if self.has_free_lane():
+            return True
         idle = self._pool.servers.get(self.location)
         return bool(idle and any(each.owner is self._ref and each.is_for(holder) for each in idle[:]))
 
@@ -191,6 +192,10 @@ class Member:
     def is_as_near_as(self, other: Member) -> bool:
         return other.in_other_zone or not self.in_other_zone
 
+    def needs_thread_for(self, method: str) -> bool:
+        """Report whether a handshake has shown that the server cannot run a method on a lane without a thread."""
+        return self.metadata is not None and method not in self.metadata.threadless
+
     def has_free_lane(self) -> bool:
         return self._multiplexed is not None and self._multiplexed.is_usable(time.monotonic())
 
@@ -209,11 +214,11 @@ class Member:
             connection.trusted_until = connection.backlog_until = 0.0
         return connection
 
-    def take_ready(self, now: float) -> Connection | None:
+    def take_ready(self, now: float, plain: bool) -> Connection | None:
         """Return the newest idle connection, if it has a fast path, and neither it nor this member needs a check."""
         if self.ejected or not self._has_fast_path:
             return None
-        if not self.multiplexes:
+        if plain or not self.multiplexes:
             return self._pool.take_ready(self.location, self._ref, self._ips, now)
         lane = self.take(now)
         if lane is not None and now > lane.trusted_until:
@@ -292,8 +297,11 @@ class Member:
     async def _handshake(self, connection: Connection, deadline: float, multiplex: bool = False) -> None:
         dialer = self._dialer
         token = server_token(dialer.secret(), str(self.uri))
+        flags = _annotations.MULTIPLEXED if multiplex else 0
+        if multiplex and dialer.multiplex is None:
+            flags |= _annotations.FOR_EXTRA_CALLS
         try:
-            await connection.handshake(self.object_id, dialer.handshake(self.uri), deadline, token, multiplex)
+            await connection.handshake(self.object_id, dialer.handshake(self.uri), deadline, token, flags)
         except ssl.SSLError as error:
             # With TLS 1.3, a client learns only at its first read that the server has refused it.
             if "certificate required" in str(error) and not self.is_node:

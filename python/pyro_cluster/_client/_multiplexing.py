@@ -1,4 +1,4 @@
-"""The step before each attempt of a client with ``multiplex=True``: gets a lane ready, or a slot for a plain connection."""
+"""The step before each attempt of a call that may multiplex: gets a lane ready, or a slot for a plain connection."""
 
 from __future__ import annotations
 
@@ -16,11 +16,21 @@ from ._member import TRANSPORT_ERRORS, Member, SharedDial
 from ._outcome import Failed
 
 
+def needs_preparation(group: Group, call: Call, member: Member) -> bool:
+    """Report whether the call's slot may be of the wrong kind for the member, so that the fast path must not begin."""
+    if group.always_multiplexes:
+        return group.plain_slots is not None and not member.multiplexes
+    return not member.multiplexes or member.needs_thread_for(call.name)
+
+
 async def prepare_attempt(group: Group, call: Call, member: Member, unfit: Collection[Member]) -> Member | None:
     """Return the member that gets the attempt, or None if the call must choose again. Raises Failed.
 
     If the member needs a plain connection and none is free, the attempt may go to another one that is not ``unfit``.
     """
+    if not group.always_multiplexes:
+        return await _prepare_in_extra_slot(group, call, member)
+
     may_get_lane = member.multiplexes is not False and not call.needs_plain
     if may_get_lane and not member.has_free_lane():
         has_dialled = await _connect(group, call, member)
@@ -50,6 +60,26 @@ async def prepare_attempt(group: Group, call: Call, member: Member, unfit: Colle
     with contextlib.suppress(Closed):  # The choice of the next member reports it, with the outcome so far.
         await group.wait_for_slot(call, slots)
     return None  # The member may have failed meanwhile.
+
+
+async def _prepare_in_extra_slot(group: Group, call: Call, member: Member) -> Member | None:
+    """Get a lane ready. If the request or a new member rules that out, exchange the slot for an ordinary one."""
+    may_get_lane = not call.needs_plain and not member.needs_thread_for(call.name)
+    if may_get_lane and not member.has_free_lane():
+        await _connect(group, call, member)
+        if member.multiplexes is not False and not member.has_free_lane():
+            return None
+    if may_get_lane and not needs_preparation(group, call, member):
+        return member
+
+    call.needs_plain = True
+    if call.attempts:  # A hedge must not wait. Only a stock server has too few threads to take it without a slot.
+        return member if member.metadata is not None and member.metadata.is_own_server else None
+    group.note_refusal(call)
+    group.release_slots(call)
+    with contextlib.suppress(Closed):  # The choice of the next member reports it, with the outcome so far.
+        await group.take_slot(call)
+    return None
 
 
 async def _connect(group: Group, call: Call, member: Member) -> bool:

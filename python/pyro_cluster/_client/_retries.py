@@ -264,7 +264,7 @@ class Retries:
             return True
         budget = group.hedge_budget if is_hedge else group.retry_budget
         # When a member dies or freezes, all calls that were in flight there need a token at once.
-        is_allowed = budget.take(group.calls, at_least=group.slots.count_recent_calls())
+        is_allowed = budget.take(group.calls, at_least=group.count_recent_calls())
         self._is_retry_paid |= is_allowed and not is_hedge
         self._paid += is_allowed
         return is_allowed
@@ -283,6 +283,7 @@ class Retries:
         # that session's calls may need it to finish.
         frees_slot = any(isinstance(error, Refused) for error in errors)
         if frees_slot:
+            group.note_refusal(call)
             group.release_slots(call)
         await self._pause(min(_MIN_PAUSE * 2 ** min(call.rounds, 10), _MAX_PAUSE))
         with contextlib.suppress(Closed):  # next_member reports it, with the outcome so far

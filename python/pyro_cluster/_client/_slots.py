@@ -13,7 +13,7 @@ from .._io._semaphore import Semaphore
 
 _SHARE_OF_FILES = 0.5  # the share of the open-file limit that all objects together may use for extra slots
 # Seconds for which unused extra slots are kept. By then the pool has closed the connections that a burst has left.
-_KEEP_EXTRA = 20.0
+KEEP_EXTRA = 20.0
 
 # Each new slot costs a handshake, which with TLS is worth many calls. So the slots grow in steps, and in small ones
 # while they turn over quickly, since the open connections will then soon have cleared the queue.
@@ -46,6 +46,10 @@ class Slots(Semaphore):
     def permits(self) -> int:
         return self._permits
 
+    def count_most(self) -> int:
+        """Return the number of slots up to which it may grow."""
+        return self._permits if self._limit is None else self._limit()
+
     def grow_at_once(self, least: int, limit: Callable[[], int]) -> None:
         """From now on, add a slot for each call up to the limit. The number of slots then follows the calls."""
         self.grows_at_once = True
@@ -56,7 +60,7 @@ class Slots(Semaphore):
     def count_recent_calls(self) -> int:
         """Return the number of slots, after dropping those that have grown at once and are no longer needed."""
         now = time.monotonic()
-        if self.grows_at_once and now - self._needed_at > _KEEP_EXTRA:
+        if self.grows_at_once and now - self._needed_at > KEEP_EXTRA:
             self._permits = max(len(self._holders), self._least)
             self._needed_at = now
         return self._permits
@@ -73,7 +77,7 @@ class Slots(Semaphore):
                 return True
         arrived = time.monotonic()
         has_slot = await self._wait_while_growing(ticket, deadline)
-        self._turnover += has_slot
+        self._turnover += self.holds(ticket)
         now = time.monotonic()
         if has_slot and self.admission.may_start(method, arrived, deadline, now):
             return True
@@ -103,7 +107,7 @@ class Slots(Semaphore):
         """Adjust the number of slots to the limit and to the number of calls."""
         if self._limit is None:
             return
-        wanted = min(max(self._count_tickets(), self._permits), self._limit())
+        wanted = min(max(self.count_tickets(), self._permits), self._limit())
         if wanted > self._permits and self.grows_at_once:
             self._needed_at = time.monotonic()
         elif wanted > self._permits:
@@ -125,9 +129,9 @@ class Slots(Semaphore):
 
     def _extra(self, now: float) -> int:
         """Return the number of slots above the initial number, after dropping them if they are no longer needed."""
-        if self._count_tickets() > self._least:
+        if self.count_tickets() > self._least:
             self._needed_at = now
-        elif now - self._needed_at > _KEEP_EXTRA:
+        elif now - self._needed_at > KEEP_EXTRA:
             self._permits = self._least
         return self._permits - self._least
 

@@ -60,7 +60,7 @@ class SlowPath:
         while True:
             ended = None
             try:
-                if member is not None and self._group.asks_to_multiplex:
+                if member is not None and call.may_multiplex:
                     member = await self._prepare(member)
                 if member is not None and (metadata := await self._send(member)):
                     return metadata if call.method.request == DESCRIBE else None
@@ -77,7 +77,6 @@ class SlowPath:
                 assert member is not None
                 call.waits = {**call.waits, member: pushed_back.with_traceback(None)}
             except _NeedsPlain:
-                call.needs_plain = True
                 continue
             except NotUnpacked as refusal:
                 if not call.may_pack:
@@ -108,7 +107,7 @@ class SlowPath:
         try:
             member.calls.add(call)
             route = None
-            if call.session is None and (connection := member.take(now, call.holder, call.needs_plain)):
+            if call.session is None and (connection := member.take(now, call.holder, not call.wants_lane)):
                 if call.attempts and not group.policy.calls_nodes:
                     connection.trusted_until = 0.0  # A hedge pings first, so that its silence counts for max_crashes.
                 needs_check = member.ejected or now > connection.trusted_until
@@ -126,8 +125,10 @@ class SlowPath:
                 return connection.metadata
 
             request, limit = self._request(member, connection, route, now)
-            if connection.is_lane and (route.oneway or len(request) > MAX_MULTIPLEXED_REQUEST):
-                raise _NeedsPlain
+            if route.oneway or len(request) > MAX_MULTIPLEXED_REQUEST:
+                call.needs_plain = True
+                if connection.is_lane:
+                    raise _NeedsPlain
             group.returns_stream.setdefault(call.name, False)
             is_sent = True
             if route.oneway:
@@ -285,6 +286,7 @@ class SlowPath:
                 call.has_returned = not call.has_raised
                 raise
             outcome = classify(reply.flags, reply.annotations, value)
+            call.has_bulky_reply = reply.size > MAX_MULTIPLEXED_REQUEST or outcome is Outcome.ITERATOR
             if outcome is RETURNED:
                 member.failures.end_streak(call.name)
                 if attempt.is_late:

@@ -14,11 +14,12 @@ from ._runtime import Event, Runtime, time_left
 class _Place:
     """A ticket's place in the queue. A ticket that queues again gets a new one."""
 
-    __slots__ = ("claim", "number", "turn")
+    __slots__ = ("claim", "has_passed", "number", "turn")
 
     def __init__(self, number: int, turn: Event) -> None:
         self.number = number
         self.turn = turn
+        self.has_passed = False
         # The place itself, until its ticket is released. A permit is granted by adding this list to the holders. That
         # is one atomic step, so a permit cannot go to a place that another thread has just given up.
         self.claim = [self]
@@ -71,10 +72,20 @@ class Semaphore:
 
     async def _wait(self, ticket: object, deadline: float) -> bool:
         place = self._places[ticket]
-        while place not in self._holders:
+        while place not in self._holders and not place.has_passed:
             if time.monotonic() >= deadline:
                 return False
             await place.turn.wait(time_left(deadline))
+        return True
+
+    def let_pass(self, ticket: object) -> bool:
+        """End a ticket's wait without a permit, and report whether it was waiting. This is not safe among threads."""
+        place = self._places.get(ticket)
+        if place is None or place not in self._waiting:
+            return False
+        del self._waiting[place]
+        place.has_passed = True
+        place.turn.set()
         return True
 
     def release(self, ticket: object) -> None:
@@ -105,7 +116,7 @@ class Semaphore:
             except RuntimeError:  # Another thread has changed the queue between iter() and next().
                 continue
 
-    def _count_tickets(self) -> int:
+    def count_tickets(self) -> int:
         return len(self._holders) + len(self._waiting)
 
     def _count_ahead_of(self, ticket: object) -> int:

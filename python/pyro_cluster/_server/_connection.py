@@ -42,6 +42,7 @@ class Connection(socketutil.SocketConnection):  # type: ignore[misc]
 
     is_lane = False
     is_multiplexed = False  # whether the handshake has agreed on that
+    is_for_extra_calls = False  # whether its client multiplexes only calls that could wait
     latest_iterator = ""  # the id of the one that it has opened or read last
 
     def __init__(self, sock: socket.socket, peer: Any) -> None:

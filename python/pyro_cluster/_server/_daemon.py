@@ -92,6 +92,9 @@ class Daemon:
         self._connections: set[Connection | Multiplexer] = set()
         self._lanes: set[Connection] = set()  # the calls of multiplexed connections that count as connections
         self._host = None if on_loop is None else self._new_host(on_loop)
+        # Under a lowered limit of connections, most extra calls would only be refused.
+        invites_extra_calls = on_loop is not None and max_connections >= MAX_CONNECTIONS
+        self._threadless = "\n".join(sorted(on_loop.methods)).encode() if on_loop and invites_extra_calls else b""
         self._draining_since = 0.0
         self._next_notice = math.inf  # when the next drain notices are due
         self._highest_fd = 0
@@ -249,13 +252,16 @@ class Daemon:
 
     def _admit(self, connection: Connection) -> bool:
         with self._admitting:
-            if self._count_free_connections() <= 0 and not self._close_idlest():
+            # A lane's client can wait or go elsewhere, while a stock proxy would not survive the loss of its connection.
+            if self._count_free_connections() <= 0 and (connection.is_lane or not self._close_idlest()):
                 return False
             (self._lanes if connection.is_lane else self._connections).add(connection)
             return True
 
     def _admit_lane(self, lane: Connection) -> Exception | None:
-        return None if self._admit(lane) else self._refusal_when_full()
+        # Extra calls leave half of the connections, or they could keep out the ordinary calls of other clients.
+        has_room = not lane.is_for_extra_calls or self._count_free_connections() > self._max_connections // 2
+        return None if has_room and self._admit(lane) else self._refusal_when_full()
 
     def _count_free_connections(self) -> int:
         return self._max_connections - len(self._connections) - len(self._lanes)
@@ -354,9 +360,12 @@ class Daemon:
             if abilities & _annotations.MULTIPLEXED and self._host is not None:
                 annotations[_annotations.ABILITIES] = bytes([_annotations.MULTIPLEXED])
                 connection.is_multiplexed = True
+                connection.is_for_extra_calls = bool(abilities & _annotations.FOR_EXTRA_CALLS)
             if abilities & _annotations.TAKES_DRAIN_NOTICES or connection.is_multiplexed:
                 connection.allow_drain_notices(request.serializer_id)
             annotations[_annotations.CALL_ID] = b""
+            if self._threadless:
+                annotations[_annotations.THREADLESS] = self._threadless
             if self._deadlines:
                 annotations[_annotations.DEADLINE] = b""
             if self._dispatcher.has_limit:

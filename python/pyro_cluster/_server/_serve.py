@@ -134,7 +134,7 @@ def serve(
             limit. With `PYRO_SERVERTYPE=multiplex` it is 1, and covers each step of a stream, but no one-way call.
             This excludes `replicated`.
         max_connections: The number of open connections, beyond which a new one replaces the one that has been idle
-            longest. The default is 10,000.
+            longest. The default is 10,000. With fewer, asyncio clients keep to 64 calls in flight by default.
         max_request_bytes: The size in bytes above which a request is refused. The default is Pyro5's
             `PYRO_MAX_MESSAGE_SIZE`. This excludes `replicated`.
         max_handshake_bytes: The size in bytes above which a handshake is refused, at least 1024. The default is 64 KiB.

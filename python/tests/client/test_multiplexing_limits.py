@@ -182,7 +182,7 @@ def test_the_budgets_follow_the_recent_calls_in_flight_and_not_the_limit(monkeyp
     for ticket in range(260):
         slots.release(ticket)
     assert slots.count_recent_calls() == 300  # The calls of a dead member all need their tokens, one after another.
-    monkeypatch.setattr("pyro_cluster._client._slots._KEEP_EXTRA", -1)
+    monkeypatch.setattr("pyro_cluster._client._slots.KEEP_EXTRA", -1)
     assert slots.count_recent_calls() == 40
 
 

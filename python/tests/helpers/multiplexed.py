@@ -44,7 +44,11 @@ class Service:
 
     def release(self):
         self.proceed.set()
-        while self._async_waiters:
+        self.answer_held()
+
+    def answer_held(self):
+        """End the async calls that wait now."""
+        for _ in range(len(self._async_waiters)):
             loop, woken = self._async_waiters.popleft()
             with contextlib.suppress(RuntimeError):  # the server has closed its loop
                 loop.call_soon_threadsafe(woken.set)
@@ -76,6 +80,9 @@ class Service:
             self.notes.append("cancelled")
             raise
         return value
+
+    async def hold_sized(self, reply_size=0, padding=""):
+        return await self.hold_async("x" * reply_size)
 
     @pc.read_only
     def read(self):

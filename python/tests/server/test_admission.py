@@ -44,6 +44,6 @@ def test_objects_share_half_of_the_files_for_their_further_slots(monkeypatch):
 
     for ticket in range(500):
         first.release(ticket)
-    monkeypatch.setattr(_slots, "_KEEP_EXTRA", -1)
+    monkeypatch.setattr(_slots, "KEEP_EXTRA", -1)
     third.resize()
     assert (first.permits, third.permits) == (16, 192)

@@ -44,7 +44,7 @@ def check_always(world):
         assert not (call.runs and type(call.error).__name__ == "NotExecuted"), f"it did run: {call}"
     for client in world._clients.values():
         group = client.group("it")
-        assert not group.slots._count_tickets() and not any(member.calls for member in group.members)
+        assert not group.slots.count_tickets() and not any(member.calls for member in group.members)
     for daemon in world.daemons:
         assert not daemon._dispatcher.capacity._queue
 

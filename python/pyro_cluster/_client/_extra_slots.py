@@ -1,0 +1,161 @@
+"""Slots above the limit of plain connections, which each method earns by timely replies. Their calls take lanes.
+
+Only asyncio clients have them, so all of this runs in one thread.
+"""
+
+from __future__ import annotations
+
+import collections
+import math
+import time
+from collections.abc import Callable
+from dataclasses import dataclass, field
+
+from ._call import DESCRIBE, Call
+from ._slots import KEEP_EXTRA, Slots
+
+_TIMELY = 0.25  # the share of its timeout within which a reply is timely
+
+
+@dataclass
+class _Account:
+    """The extra slots of one method."""
+
+    earned: int = 0
+    needed_at: float = 0.0
+    holders: set[Call] = field(default_factory=set)
+    waiting: collections.OrderedDict[Call, None] = field(default_factory=collections.OrderedDict)
+
+
+class ExtraSlots:
+    """Lets calls pass the queue of ``slots`` while there are more of them than its limit.
+
+    This is TCP's slow start (RFC 5681): each timely reply adds a slot, so the limit doubles in each round trip.
+    ``most_for`` returns how many extra slots may be in use in all when a call of a method takes one.
+    """
+
+    def __init__(self, slots: Slots, most_for: Callable[[str], int]) -> None:
+        self._slots, self._most_for = slots, most_for
+        self._accounts: dict[str, _Account] = {}
+        self._running: dict[Call, tuple[float, int]] = {}  # when each call began, and how many ran with it
+        self.in_use = 0
+
+    def count_earned(self) -> int:
+        return sum(account.earned for account in self._accounts.values())
+
+    def is_growing(self, method: str) -> bool:
+        account = self._accounts.get(method)
+        return account is not None and 0 < account.earned < self._most_for(method)
+
+    def holds(self, call: Call) -> bool:
+        account = self._accounts.get(call.name)
+        return account is not None and call in account.holders
+
+    def enqueue(self, call: Call) -> None:
+        """Let a call that is in the queue of ``slots`` wait for an extra slot too."""
+        now = time.monotonic()
+        for method, unused in list(self._accounts.items()):
+            if now - unused.needed_at > KEEP_EXTRA and not (unused.holders or unused.waiting):
+                del self._accounts[method]  # Old replies say nothing about the servers.
+        account = self._accounts.get(call.name) or self._accounts.setdefault(call.name, _Account())
+        account.needed_at = now
+        account.waiting[call] = None
+        self._grant(call.name, account)
+
+    def dequeue(self, call: Call) -> None:
+        if account := self._accounts.get(call.name):
+            account.waiting.pop(call, None)
+
+    def begin(self, call: Call, now: float) -> None:
+        """Note that a call has got a slot of either kind."""
+        self._running[call] = now, len(self._running) + 1
+
+    def note_reply(self, call: Call) -> None:
+        account = self._accounts.get(call.name)
+        if account is None or call not in self._running or call.method.request == DESCRIBE:
+            return
+        began, company = self._running[call]
+        seconds, timely = time.monotonic() - began, _TIMELY * (call.deadline - call.started)
+        if seconds > timely or call.needs_plain or call.has_bulky_reply:
+            self.take_away(call)
+            return
+        if not account.waiting:
+            return
+
+        limit = self._slots.count_most()
+        is_needed = self._slots.count_tickets() > limit
+        # The first calls of a burst are quick even at a slow server, because few were ahead of them. If that server
+        # runs one call at a time, a call now takes this long.
+        worst_case = seconds * (limit + self.in_use) / company
+        if is_needed and worst_case <= 2 * timely and account.earned < self._most_for(call.name):
+            account.earned += 1
+
+    def take_away(self, call: Call) -> None:
+        """Take one slot from a call's method, and those that it does not use, since they would admit further calls."""
+        if account := self._accounts.get(call.name):
+            account.earned = max(min(account.earned, len(account.holders)) - 1, 0)
+
+    def release(self, call: Call) -> None:
+        """Give up a call's slot, and pass on the slots that are free or newly earned."""
+        self._running.pop(call, None)
+        if not self._accounts:
+            return
+        if self.holds(call):
+            self._accounts[call.name].holders.remove(call)
+            self.in_use -= 1
+        for method, account in self._accounts.items():
+            self._grant(method, account)
+
+    def _grant(self, method: str, account: _Account) -> None:
+        if not account.waiting or len(account.holders) >= account.earned:
+            return
+        slots, most = self._slots, self._most_for(method)
+        limit = slots.count_most()
+        while account.waiting and slots.count_tickets() > limit:
+            if len(account.holders) >= account.earned or self.in_use >= most:
+                return
+            call, _ = account.waiting.popitem(last=False)
+            if slots.let_pass(call):
+                account.holders.add(call)
+                self.in_use += 1
+
+
+_TIMEOUTS_TO_FALL_BACK = 8
+_FIRST_HOLD, _LONGEST_HOLD = 5, 80  # in timeouts of a call
+
+
+class Fallback:
+    """Decides when a client with ``multiplex=True`` has to earn its slots, because its calls time out.
+
+    The fallback ends when no call has had to wait for the length of a timeout. If calls keep waiting, only a trial
+    shows whether the servers are still overloaded. So it also ends after a hold, which doubles with each relapse.
+    """
+
+    def __init__(self) -> None:
+        self._surplus = collections.Counter[str]()  # by how many the timeouts of a method outnumber its replies
+        self._hold = _FIRST_HOLD
+        self._timeout = 0.0  # that of the latest call which has timed out
+        self._calm_at = self._trial_at = -math.inf
+
+    @property
+    def is_active(self) -> bool:
+        return time.monotonic() < min(self._calm_at, self._trial_at)
+
+    def note_wait(self) -> None:
+        if self.is_active:
+            self._calm_at = time.monotonic() + self._timeout
+
+    def note_reply(self, call: Call) -> None:
+        if call.name in self._surplus:
+            self._surplus -= collections.Counter([call.name])
+
+    def note_timeout(self, call: Call) -> None:
+        self._surplus[call.name] += 1
+        if self._surplus[call.name] < _TIMEOUTS_TO_FALL_BACK:
+            return
+        del self._surplus[call.name]
+        now, self._timeout = time.monotonic(), call.deadline - call.started
+        if not self.is_active:
+            is_relapse = self._trial_at <= self._calm_at and now < self._trial_at + _FIRST_HOLD * self._timeout
+            self._hold = min(2 * self._hold, _LONGEST_HOLD) if is_relapse else _FIRST_HOLD
+        self._calm_at, self._trial_at = now + self._timeout, now + self._hold * self._timeout
