@@ -111,8 +111,9 @@ type ProxyOptions struct {
 	// wake-up, up to 40 µs on a virtual machine, and costs CPU time.  A few consecutive calls may
 	// poll four times as long, so that one delay does not turn polling off.
 	//
-	// Zero, the default, polls for 50 µs, but only while the connection makes at least 7,000 calls a
-	// second, and not under a CPU quota.  A positive time polls at any rate, and a negative one never.
+	// Zero, the default, polls for 50 µs, but only while that makes the calls of the connection follow
+	// each other faster.  It does not poll below 7,000 calls a second, or under a CPU quota.  A positive
+	// time polls without these conditions, and a negative one disables polling.
 	PollTime time.Duration
 }
 

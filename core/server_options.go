@@ -138,8 +138,9 @@ type DaemonOptions struct {
 	// a virtual machine, and costs CPU time.  At most half of the processors poll at once.  A few
 	// consecutive waits may poll four times as long, so that one delay does not turn polling off.
 	//
-	// Zero, the default, polls for 50 µs, but only while a connection makes at least 7,000 calls a
-	// second, and not under a CPU quota.  A positive time polls at any rate, and a negative one never.
+	// Zero, the default, polls for 50 µs, but only while that makes the calls of a connection follow
+	// each other faster.  It does not poll below 7,000 calls a second, or under a CPU quota.  A positive
+	// time polls without these conditions, and a negative one disables polling.
 	PollTime time.Duration
 }
 

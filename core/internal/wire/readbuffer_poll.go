@@ -9,7 +9,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/cgroup"
 )
 
-// defaultPollTime is how long a fast connection is polled if the program has set no PollTime.
+// defaultPollTime is how long to poll if the program has set no PollTime, while pace allows it.
 const defaultPollTime = 50 * time.Microsecond
 
 // hasCPUQuota reports whether a cgroup keeps the process from using all its processors.  Polling
