@@ -16,6 +16,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/versions"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/host"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/chanlock"
 )
 
 // A file begins with a header, and records follow.  All numbers are little endian.
@@ -55,15 +56,22 @@ var ErrDamaged = errors.New("journal damaged")
 // file is one of the files of a journal.
 type file struct {
 	*os.File
+	end    int64 // byte offset after the last record
+	length int64
+
+	saving chanlock.Mutex // held while the header changes
+	header
+}
+
+// header is the content of a file's header.
+type header struct {
 	count      int // number of files in the journal; valid only in the first file
 	generation uint64
 	finished   bool // its entries are in the log store, or deleted
 	// last is the index of the last entry that the log store had after this file's entries were moved
 	// there.  It is 0 if later entries may have been deleted since.
-	last   uint64
-	cut    uint64 // entries from this index on are deleted; 0 if none are
-	end    int64  // byte offset after the last record
-	length int64
+	last uint64
+	cut  uint64 // entries from this index on are deleted; 0 if none are
 }
 
 // location is the position of an entry in a journal file.
@@ -77,7 +85,7 @@ type location struct {
 
 // createFile makes a file without entries.
 func createFile(path string) (_ *file, err error) {
-	f := &file{count: minFiles}
+	f := &file{length: headerBytes, count: minFiles}
 	if f.File, err = os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600); err != nil {
 		return nil, err
 	}
@@ -214,16 +222,33 @@ func (f *file) record(b []byte, at int64) []byte {
 	return b[recordHeader : recordHeader+n]
 }
 
-// begin makes the file empty.  The header is durable together with the first record.
+// begin makes the file empty.  The header is durable together with the first record, or at once if it
+// had a last index: [file.forgetLast] relies on the disk having none that the memory lacks.
 func (f *file) begin(generation uint64) error {
-	f.generation, f.finished, f.last, f.cut, f.end = generation, false, 0, 0, headerBytes
+	f.saving.Lock()
+	defer f.saving.Unlock()
+	hadLast := f.last > 0
+	f.header, f.end = header{count: f.count, generation: generation}, headerBytes
+	if hadLast {
+		return f.saveHeaderLocked()
+	}
 	return f.writeHeader()
 }
 
 // finish durably marks the file's entries as obsolete. last is the log store's last index, or 0.
 func (f *file) finish(last uint64) error {
-	f.finished, f.last = true, last
-	return f.saveHeader()
+	return f.saveHeader(func(h *header) { h.finished, h.last = true, last })
+}
+
+// forgetLast durably removes the log store's last index from the header, if it is at most high.
+func (f *file) forgetLast(high uint64) error {
+	f.saving.Lock()
+	defer f.saving.Unlock()
+	if f.last == 0 || f.last > high {
+		return nil
+	}
+	f.last = 0
+	return f.saveHeaderLocked()
 }
 
 // truncate frees the disk space of a finished file.
@@ -232,8 +257,15 @@ func (f *file) truncate() error {
 	return f.Truncate(headerBytes)
 }
 
-// saveHeader returns when the header is on the disk.
-func (f *file) saveHeader() error {
+// saveHeader changes the header, and returns when it is on the disk.
+func (f *file) saveHeader(change func(*header)) error {
+	f.saving.Lock()
+	defer f.saving.Unlock()
+	change(&f.header)
+	return f.saveHeaderLocked()
+}
+
+func (f *file) saveHeaderLocked() error {
 	if err := f.writeHeader(); err != nil {
 		return err
 	}
@@ -252,7 +284,6 @@ func (f *file) writeHeader() error {
 	b = binary.LittleEndian.AppendUint64(b, state)
 	b = binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 	_, err := host.WriteAt(f.File, b, 0)
-	f.length = max(f.length, headerBytes)
 	return err
 }
 

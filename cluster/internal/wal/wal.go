@@ -52,22 +52,27 @@ type Log struct {
 	// guard wraps background writes to the log store.  It is nil in read-only mode.
 	guard func(func() error) error
 
-	// writing is held while entries are written or deleted.  It guards what follows, and the files.
-	// A move in the background owns the oldest file and the fields spare and failed until
-	// moving.Wait.
+	// The locks are taken in this order: writing, freeing, a file's header, mu.
+
+	// writing is held while entries are appended, or the end of the log is deleted.  It guards what
+	// follows, and the records of the files.
 	writing    chanlock.Mutex
-	files      []*file // indexed by file number
-	active     *file   // receives new entries; nil if the next write must rotate
-	spare      []*file // files without entries
-	generation uint64  // the latest generation of any file
-	record     []byte  // buffer for the next record
+	active     *file  // receives new entries; nil if the next write must rotate
+	generation uint64 // the latest generation of any file
+	record     []byte // buffer for the next record
 	moving     sync.WaitGroup
-	failed     error // error of the last background move
 	// unwritten is the error of a failed write.  The file's content is then unknown, so later writes
 	// fail too.
 	unwritten error
 
-	mu sync.RWMutex // guards what follows
+	// freeing is held while entries leave the journal or the log store, and guards failed.  Appends need
+	// it only when every file is full, so they go on while a prefix is deleted.
+	freeing chanlock.Mutex
+	failed  error // error of a background move
+
+	mu    sync.RWMutex // guards what follows
+	files []*file      // indexed by file number; changed with writing held, too
+	spare []*file      // files without entries
 	// locations holds the positions of consecutive entries, starting at the index first.
 	first     uint64
 	locations []location
@@ -229,31 +234,70 @@ const maxKeptRecord = 2 << 20
 
 // rotate starts the next file.  If that is the last one that the limits allow, the entries of the
 // oldest start moving to the backing store.
-func (l *Log) rotate() (err error) {
-	if err := l.awaitMove(); err != nil {
-		return err
-	}
+func (l *Log) rotate() error {
+	l.moving.Wait()
 	l.active = nil
-	switch {
-	case len(l.spare) > 0:
-	case len(l.files) < l.limits.files:
-		err = l.addFile()
-	default: // a crash interrupted the background move
-		err = l.moveOldest()
-	}
-	if err != nil {
+	if err := l.needSpare(); err != nil {
 		return err
 	}
-	f := l.spare[len(l.spare)-1]
+	f := l.takeSpare()
 	l.generation++
 	if err := f.begin(l.generation); err != nil {
+		l.addSpare(f)
 		return err
 	}
-	l.active, l.spare = f, l.spare[:len(l.spare)-1]
-	if len(l.spare) == 0 && len(l.files) >= l.limits.files {
-		l.moving.Go(func() { l.failed = l.guard(l.moveOldest) })
+	l.active = f
+	if !l.hasSpare() && len(l.files) >= l.limits.files {
+		l.moving.Go(func() {
+			l.freeing.Lock()
+			defer l.freeing.Unlock()
+			l.failed = l.guard(l.freeFileLocked)
+		})
 	}
 	return nil
+}
+
+// needSpare returns when there is a spare file.
+func (l *Log) needSpare() error {
+	switch {
+	case l.hasSpare():
+		return nil
+	case len(l.files) < l.limits.files:
+		return l.addFile()
+	}
+	// The background move has failed, or a crash has interrupted it.
+	l.freeing.Lock()
+	defer l.freeing.Unlock()
+	return l.freeFileLocked()
+}
+
+// freeFileLocked moves the entries of the oldest file, unless a deletion has freed a file meanwhile.  The
+// caller holds freeing.
+func (l *Log) freeFileLocked() error {
+	if l.failed != nil || l.hasSpare() {
+		return l.failed
+	}
+	return l.moveOldest()
+}
+
+func (l *Log) hasSpare() bool {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	return len(l.spare) > 0
+}
+
+func (l *Log) addSpare(f *file) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.spare = append(l.spare, f)
+}
+
+func (l *Log) takeSpare() *file {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	f := l.spare[len(l.spare)-1]
+	l.spare = l.spare[:len(l.spare)-1]
+	return f
 }
 
 // addFile creates a spare file.  The first file's header counts it before it gets entries, so that
@@ -266,24 +310,22 @@ func (l *Log) addFile() error {
 	if err := atomicfile.SyncDir(filepath.Dir(l.path)); err != nil {
 		return errors.Join(err, f.Close())
 	}
-	l.files[0].count = len(l.files) + 1
-	if err := l.files[0].saveHeader(); err != nil {
+	if err := l.files[0].saveHeader(func(h *header) { h.count = len(l.files) + 1 }); err != nil {
 		return errors.Join(err, f.Close())
 	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	l.files, l.spare = append(l.files, f), append(l.spare, f)
 	return nil
 }
 
-// awaitMove waits for the background move, and returns its error.
-func (l *Log) awaitMove() error {
-	l.moving.Wait()
-	return l.failed
-}
-
 // empty moves all entries to the log store, and truncates their files.
 func (l *Log) empty() error {
-	if err := l.awaitMove(); err != nil {
-		return err
+	l.moving.Wait()
+	l.freeing.Lock()
+	defer l.freeing.Unlock()
+	if l.failed != nil {
+		return l.failed
 	}
 	l.active = nil
 	for f, _, _ := l.oldest(); f != nil; f, _, _ = l.oldest() {
@@ -313,7 +355,7 @@ func (l *Log) oldest() (f *file, first uint64, places []location) {
 	return f, l.first, l.locations[:n]
 }
 
-// moveOldest brings the entries of the oldest file to the log store.
+// moveOldest brings the entries of the oldest file to the log store.  The caller holds freeing.
 func (l *Log) moveOldest() error {
 	f, first, places := l.oldest()
 	entries, err := f.read(places...)
@@ -337,7 +379,7 @@ func (l *Log) release(f *file, next, last uint64) error {
 		return err
 	}
 	l.forget(next)
-	l.spare = append(l.spare, f)
+	l.addSpare(f)
 	return nil
 }
 
@@ -347,22 +389,39 @@ func (l *Log) release(f *file, next, last uint64) error {
 // reappear after a crash even when DeleteRange has returned, a deleted suffix never.  The whole log
 // counts as a suffix.
 func (l *Log) DeleteRange(low, high uint64) error {
+	if isPrefix, err := l.deleteIfPrefix(low, high); isPrefix || err != nil {
+		return err
+	}
 	l.writing.Lock()
 	defer l.writing.Unlock()
-	first, err1 := l.FirstIndex()
-	last, err2 := l.LastIndex()
-	switch err := errors.Join(l.awaitMove(), l.unwritten, err1, err2); {
-	case err != nil:
+	l.moving.Wait()
+	l.freeing.Lock()
+	defer l.freeing.Unlock()
+	last, err := l.LastIndex()
+	if err := errors.Join(l.failed, l.unwritten, err); err != nil {
 		return err
-	case high >= last:
-		return l.deleteFrom(low)
-	case low <= first:
-		return l.deleteUpTo(high)
 	}
-	return fmt.Errorf("journal: entries %d to %d are in the middle of the log", low, high)
+	if high < last {
+		return fmt.Errorf("journal: entries %d to %d are in the middle of the log", low, high)
+	}
+	return l.deleteFrom(low)
 }
 
-// deleteUpTo deletes a prefix of the log. high must be below the last index.
+// deleteIfPrefix deletes a range that has the first entry and not the last one.  Appends go on meanwhile.
+func (l *Log) deleteIfPrefix(low, high uint64) (isPrefix bool, err error) {
+	l.freeing.Lock()
+	defer l.freeing.Unlock()
+	first, err1 := l.FirstIndex()
+	last, err2 := l.LastIndex()
+	if err := errors.Join(l.failed, err1, err2); err != nil || low > first || high >= last {
+		return false, err
+	}
+	return true, l.deleteUpTo(high)
+}
+
+// deleteUpTo deletes a prefix of the log. high must be below the last index, so the file that
+// gets new entries is never released.  Each header is durable before the next one changes, or a power
+// cut could leave a gap.
 func (l *Log) deleteUpTo(high uint64) error {
 	if err := l.deleteStored(0, high); err != nil {
 		return err
@@ -385,13 +444,12 @@ func (l *Log) deleteFrom(low uint64) error {
 		kept := slices.IndexFunc(l.locations, func(p location) bool { return p.file == f })
 		l.active = nil
 		if low > l.first+uint64(kept) {
-			f.cut = low
+			l.unwritten = f.saveHeader(func(h *header) { h.cut = low })
 			kept = int(low - l.first)
 		} else {
-			f.finished = true
-			l.spare = append(l.spare, f)
+			l.unwritten = f.finish(0)
+			l.addSpare(f)
 		}
-		l.unwritten = f.saveHeader()
 		if l.unwritten != nil {
 			return l.unwritten
 		}
@@ -407,11 +465,12 @@ func (l *Log) deleteStored(low, high uint64) error {
 	if err := errors.Join(err1, err2); err != nil || last == 0 || high < first || low > last {
 		return err
 	}
-	for _, f := range l.files {
-		if f.last > 0 && f.last <= high {
-			if err := f.finish(0); err != nil {
-				return err
-			}
+	l.mu.RLock()
+	files := l.files
+	l.mu.RUnlock()
+	for _, f := range files {
+		if err := f.forgetLast(high); err != nil {
+			return err
 		}
 	}
 	return l.store.DeleteRange(max(low, first), min(high, last))
@@ -551,17 +610,20 @@ func (l *Log) shrink() error {
 	if len(l.files) == minFiles {
 		return nil
 	}
+	l.freeing.Lock()
+	defer l.freeing.Unlock()
 	last, err := l.store.LastIndex()
 	if err != nil {
 		return err
 	}
-	l.files[0].count = minFiles
-	if err := l.files[0].finish(last); err != nil {
+	if err := l.files[0].saveHeader(func(h *header) { h.count, h.finished, h.last = minFiles, true, last }); err != nil {
 		return err
 	}
 	for _, f := range l.files[minFiles:] {
 		err = errors.Join(err, f.Close(), os.Remove(f.Name()))
 	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	l.files = l.files[:minFiles]
 	return err
 }

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -270,6 +271,89 @@ func TestReadWhileWriting(t *testing.T) {
 		}
 	})
 	fill(t, l, 21, 500)
+}
+
+// slowDeletes is a log store whose deletions wait for the test.
+type slowDeletes struct {
+	memory
+	begun, mayEnd chan struct{}
+}
+
+func (s slowDeletes) DeleteRange(low, high uint64) error {
+	close(s.begun)
+	<-s.mayEnd
+	return s.memory.DeleteRange(low, high)
+}
+
+// Appends go on, also into a further file, while the deletion of a prefix waits for the disk.
+func TestAppendWhileFreeing(t *testing.T) {
+	t.Parallel()
+	path := created(t)
+	synctest.Test(t, func(t *testing.T) { // an append that waits is a deadlock here
+		behind := slowDeletes{memory{raft.NewInmemStore()}, make(chan struct{}), make(chan struct{})}
+		l := open(t, path, behind, run)
+		fill(t, l, 1, 2)
+		if err := l.empty(); err != nil {
+			t.Fatal(err)
+		}
+		fill(t, l, 3, 10)
+		deleted := make(chan error)
+		go func() { deleted <- l.DeleteRange(1, 6) }()
+		<-behind.begun
+		fill(t, l, 11, 16)
+		close(behind.mayEnd)
+		if err := <-deleted; err != nil {
+			t.Fatal(err)
+		}
+		fill(t, l, 17, 20)
+		for _, log := range []*Log{l, open(t, path, behind, run)} {
+			if got := entriesOf(t, log); len(got) != 14 || got[0].Index != 7 {
+				t.Errorf("got %d entries, want those from 7 to 20", len(got))
+			}
+		}
+	})
+}
+
+// A node that is killed after any of the moves of a graceful stop has all entries.
+func TestKillWhileClosing(t *testing.T) {
+	t.Parallel()
+	path := created(t)
+	type image struct {
+		path  string
+		store Store
+	}
+	var images []image
+	behind := &observed{memory: memory{raft.NewInmemStore()}}
+	l := open(t, path, behind, run)
+	fill(t, l, 1, 16)
+	want := entriesOf(t, l)
+	behind.observe = func() {
+		dir := t.TempDir()
+		if err := os.CopyFS(dir, os.DirFS(filepath.Dir(path))); err != nil {
+			t.Fatal(err)
+		}
+		images = append(images, image{filepath.Join(dir, "log"), memory{storeOf(t, nil, behind)}})
+	}
+	if err := l.Close(); err != nil || len(images) != 8 {
+		t.Fatalf("close: got %d images, %v, want two for each of four files", len(images), err)
+	}
+	for i, killed := range images {
+		if got := entriesOf(t, open(t, killed.path, killed.store, run)); !reflect.DeepEqual(got, want) {
+			t.Errorf("kill %d: got %d entries, want %d", i, len(got), len(want))
+		}
+	}
+}
+
+// observed is a log store that calls observe before and after each write.
+type observed struct {
+	memory
+	observe func()
+}
+
+func (s *observed) StoreLogs(entries []*raft.Log) error {
+	s.observe()
+	defer s.observe()
+	return s.memory.StoreLogs(entries)
 }
 
 // Damage is found in files that have entries before the latest ones, at the start and later.
