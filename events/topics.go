@@ -174,13 +174,11 @@ func (c *Client) AppendAt(ctx context.Context, topic string, next uint64, events
 		last, err = c.appendDelayed(ctx, nodes, topic, next, encoded, events)
 		return last, withRemedies(err)
 	}
-	args := []any{next, encoded}
-	created, isPinned := c.created.Load(topic)
-	if isPinned {
-		args = append(args, created)
-	}
-	err = c.session.Change(ctx, func(ctx context.Context) error { return c.call(ctx, nodes, topic, "append_events", &last, args...) })
-	if isPinned {
+	created := c.createdOf(topic)
+	err = c.session.Change(ctx, func(ctx context.Context) error {
+		return c.call(ctx, nodes, topic, "append_events", &last, next, encoded, created)
+	})
+	if created != 0 {
 		return last, err // with SameTopics, a new topic is no remedy
 	}
 	return last, withRemedies(err)
@@ -279,14 +277,19 @@ func (c *Client) readOnce(ctx context.Context, topic string, from uint64, maxByt
 		cluster = *known
 	}
 	var encoded []byte
-	args := []any{from, wait.Seconds(), cluster, maxBytes, true}
-	if created, ok := c.created.Load(topic); ok {
-		args = append(args, created)
-	}
+	args := []any{from, wait.Seconds(), cluster, maxBytes, true, c.createdOf(topic)}
 	if err := c.call(ctx, c.readers, topic, "read_events", &encoded, args...); err != nil {
 		return nil, err
 	}
 	return parseEvents(topic, encoded)
+}
+
+// createdOf returns the creation mark to which a topic is pinned, or 0.  Calls pass it even then, because a
+// node copies large values only for a call that omits an argument.
+func (c *Client) createdOf(topic string) uint64 {
+	created, _ := c.created.Load(topic)
+	mark, _ := created.(uint64)
+	return mark
 }
 
 // write makes a call that changes a topic. It carries an idempotency key, so retries are safe.

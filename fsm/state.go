@@ -24,6 +24,7 @@ type State struct {
 	unread   int                    // number of consecutive views without a reader
 	tags     *tagCache
 	room     []Command // empty; reused for the commands of each entry, which are large
+	events   []byte    // empty; reused for the events of each entry
 
 	announce func(changed iter.Seq[Subject]) // nil if nobody waits
 	recorded int                             // changes added to the history since AboutHistory was announced
@@ -42,6 +43,9 @@ const quickNames = 1000
 
 // keepCommands bounds the capacity of State.room.
 const keepCommands = 1024
+
+// keepEventBytes bounds the capacity of State.events.  It is enough for an event of 1 MiB.
+const keepEventBytes = 2 << 20
 
 // New returns the empty state.
 func New() *State {
@@ -96,7 +100,7 @@ func (s *State) Apply(index uint64, entry []byte) ([]Result, error) {
 	for i := range commands {
 		appends := commands[i].Kind == KindAppend || commands[i].Kind == KindAppendDelayed
 		if appends && t.events == nil {
-			t.events = make([]byte, 0, len(entry)+64) // mostly enough for all events of the entry
+			t.events = slices.Grow(s.events, len(entry)+64) // mostly enough for all events of the entry
 		}
 		results[i] = t.command(&commands[i])
 	}
@@ -105,6 +109,9 @@ func (s *State) Apply(index uint64, entry []byte) ([]Result, error) {
 	t.edit(0)
 	if s.store != nil && len(t.writes) > 0 {
 		s.store(t.writes)
+	}
+	if t.events != nil && cap(t.events) <= keepEventBytes {
+		s.events = t.events[:0]
 	}
 	if !inPlace { // for an in-place entry, begin has already locked s.mu
 		s.mu.Lock()
@@ -193,5 +200,5 @@ func (s *State) Observe(f func(changes []Change)) { s.observer = f }
 
 // Store has f called with each log entry's writes to the files of topics, before readers can see
 // the new state.  After a snapshot is restored, compare the files with [Topic.Segments] instead.
-// The rules of [State.Observe] apply.
+// The rules of [State.Observe] apply, but the next entry reuses the memory of [Write].Data.
 func (s *State) Store(f func(writes []Write)) { s.store = f }

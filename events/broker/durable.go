@@ -23,7 +23,8 @@ type durable struct {
 	*host
 	arrivals    arrivals
 	reads       singleflight.Group // see readShared
-	small, bulk *gate              // see admit
+	recent      recentReplies
+	small, bulk *gate // see admit
 }
 
 // apply runs a command on behalf of a call. The command carries the call's idempotency key, so a
@@ -145,7 +146,12 @@ func (d *durable) read(ctx context.Context, q readRequest, wait time.Duration) (
 }
 
 // readShared coalesces concurrent reads of the same events, as when a new event wakes many readers.
+// A large reply also serves the readers that come a little later.
 func (d *durable) readShared(ctx context.Context, q readRequest) ([]byte, error) {
+	t, _ := d.cluster.LocalView().Topic(q.topic)
+	if encoded := d.recent.find(q, &t); encoded != nil {
+		return encoded, nil
+	}
 	own := false
 	read := func() (any, error) {
 		own = true
@@ -153,7 +159,11 @@ func (d *durable) readShared(ctx context.Context, q readRequest) ([]byte, error)
 		if !q.letters {
 			events = withoutLetters(events)
 		}
-		return appendStored(nil, events), err
+		encoded := appendStored(nil, events)
+		if err == nil && len(encoded) >= minRecentBytes {
+			d.recent.add(&recentReply{q, t.Created, events[len(events)-1].Number, encoded})
+		}
+		return encoded, err
 	}
 	encoded, err, _ := d.reads.Do(fmt.Sprint(q.from, " ", q.maxBytes, " ", q.letters, " ", q.topic), read)
 	if !own && len(encoded.([]byte)) == 0 {

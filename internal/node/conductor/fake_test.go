@@ -1,6 +1,7 @@
 package conductor
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -385,7 +386,7 @@ func (w *testbed) wakeLocked() {
 // store takes what belongs into the files of topics.
 func (w *testbed) store(writes []fsm.Write) {
 	for _, write := range writes {
-		for b := write.Data; len(b) > 0; {
+		for b := bytes.Clone(write.Data); len(b) > 0; {
 			e, n, err := fsm.ParseEvent(b)
 			if err != nil || n == 0 {
 				panic("an event that cannot be read")

@@ -57,8 +57,8 @@ func (p *pyroCluster) subscriber(ctx context.Context, durable bool, event func([
 		return err
 	}
 	context.AfterFunc(ctx, func() { c.Close() })
+	var b []byte // Decode reuses it, as the peer's client gives its subscriber no copy either
 	decode := func(e events.Event) {
-		var b []byte
 		if e.Decode(&b) == nil {
 			event(b)
 		}
