@@ -90,14 +90,18 @@ func (b *Broker) Running() bool { return b.isRunning() }
 // Changes notifies the broker of the changes of a log entry. The state machine must call it for
 // every entry. It does not block.
 func (b *Broker) Changes(changes []fsm.Change) {
-	if slices.ContainsFunc(changes, func(c fsm.Change) bool { return c.Kind != fsm.ChangeNameSet }) {
+	// Registrations and appends are most entries, and waking a goroutine for each would slow them down.
+	mayConcernCallbacks := func(c fsm.Change) bool { return c.Kind != fsm.ChangeNameSet && c.Kind != fsm.ChangeTopic }
+	if slices.ContainsFunc(changes, mayConcernCallbacks) {
 		select {
 		case b.callbacks.changed <- struct{}{}:
 		default:
 		}
 	}
 	b.auth.observe(changes)
-	b.changes.add(changes)
+	if slices.ContainsFunc(changes, func(c fsm.Change) bool { return c.Kind != fsm.ChangeTopic }) {
+		b.changes.add(changes)
+	}
 	b.feed.add(changes)
 	b.durable.arrivals.observe(changes, func() *fsm.View { return b.cluster.LocalView() })
 }
