@@ -78,7 +78,7 @@ func reserveOf(wasFull bool, size, growth int64) int64 {
 
 // diskGrowth implements [diskAlarm].Growth.
 func (n *Node) diskGrowth() int64 {
-	return storage.Growth(storage.LogBytes(n.disk.Log.Path), n.machine.stateBytes.Load())
+	return n.disk.Log.Growth(n.machine.stateBytes.Load())
 }
 
 // answerWhileFull answers an append by a linearizable read while a disk is full.  A refusal in the log

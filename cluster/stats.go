@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"os"
 	"strings"
 	"time"
 
@@ -32,7 +31,7 @@ type Stats struct {
 	SnapshotIndex uint64    // 0 if there is no snapshot
 	SnapshotTime  time.Time // when the newest snapshot was begun; zero if there is none
 	LogStore      LogStore  // the store in use; never empty
-	LogBytes      int64     // size of the log's file; 0 if unknown
+	LogBytes      int64     // size of the log's files; 0 if unknown
 	DataBytes     int64     // size of all files in the data directory, a moment ago
 	// DiskBytes and DiskFreeBytes are the size of the data directory's file system and its free part,
 	// without the empty blocks that it holds back for root.  They are 0 if unknown.
@@ -83,9 +82,7 @@ func (n *Node) Stats() Stats {
 	}
 	end, at := n.disk.Snapshots.Latest()
 	s.SnapshotIndex, s.SnapshotTime = end.Index, at
-	if info, err := os.Stat(n.disk.Log.Path); err == nil {
-		s.LogBytes = info.Size()
-	}
+	s.LogBytes = storage.LogBytes(n.disk.Log.Path)
 	s.DataBytes = n.data.Size()
 	if size, free, err := storage.DiskSpace(n.opts.DataDir); err == nil {
 		s.DiskBytes, s.DiskFreeBytes = size, free

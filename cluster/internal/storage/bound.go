@@ -111,5 +111,7 @@ func (l *boundedLog) DeleteRange(low, high uint64) error {
 	return l.Backend.DeleteRange(low, high)
 }
 
-// Close closes the store.
-func (l *boundedLog) Close() error { return errors.Join(l.bound.Close(), l.Backend.Close()) }
+// Close closes the store.  It syncs the bound, which is then exact even after a power cut.
+func (l *boundedLog) Close() error {
+	return errors.Join(host.Sync(l.bound), l.bound.Close(), l.Backend.Close())
+}

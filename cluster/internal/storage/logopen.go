@@ -47,7 +47,7 @@ func openLogStore(d *Dir, c Config) (*Log, error) {
 
 // open opens raft-boltdb, and wraps it in the journal or a boltLog, and that in a boundedLog.
 //
-// Both kinds share raft.db, so a migration only adds or drains the write-ahead log.  Its commit
+// Both kinds share raft.db, so a migration only adds or drains the journal.  Its commit
 // point is the atomic update of node.json.  Before that the old kind is complete, and after it the
 // new one.  Files of the other kind that a crash leaves behind hold no entry, and the next start
 // removes them.

@@ -49,7 +49,7 @@ var (
 // OnFailure sets the function that stops the node after an error of the disk.  Call it once raft runs.
 func (s *Log) OnFailure(fail func(error)) { s.fail.Store(&fail) }
 
-// guard runs f.  Panics of bbolt, faults of reading its mapping, and damage of the write-ahead log become
+// guard runs f.  Panics of bbolt, faults of reading its mapping, and damage of the journal become
 // [ErrDamaged].
 func (s *Log) guard(op string, f func() error) (err error) {
 	if s.broken.Load() {

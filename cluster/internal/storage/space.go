@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/wal"
 )
 
 const (
@@ -99,12 +101,27 @@ func Reserve(size int64) int64 { return min(size/reserveShare, MaxReserve) }
 // of the log's files and of the state.
 func Growth(log, state int64) int64 {
 	const step = 16 << 20 // bbolt grows its file in steps of this size
-	// Entries keep coming while a snapshot is written, and bbolt does not fill its pages.
-	longest := 2*max(SnapshotBytes, state) + trailingBytes + trailingEvents
-	return max(longest-log, 0) + step + state
+	return max(longestLog(state)-log, 0) + step + state
 }
 
-// LogBytes returns the size of the log at path, with the journals of its write-ahead log.
+// longestLog returns how large the log's files get.  Entries keep coming while a snapshot is written,
+// and bbolt does not fill its pages.
+func longestLog(state int64) int64 {
+	return 2*max(SnapshotBytes, state) + trailingBytes + trailingEvents
+}
+
+// Growth is the function [Growth] for this log.  The journal cannot use the free pages of raft.db, of
+// which a directory that had the other store has many.  So raft.db counts only for the journal's overflow.
+func (s *Log) Growth(state int64) int64 {
+	usable := LogBytes(s.Path)
+	if info, err := os.Stat(s.Path); err == nil && s.Kind == WAL {
+		overflow := longestLog(state) - wal.MaxBytes
+		usable -= max(info.Size()-overflow, 0)
+	}
+	return Growth(usable, state)
+}
+
+// LogBytes returns the size of the log at path, with the files of its journal.
 func LogBytes(path string) (total int64) {
 	files, _ := os.ReadDir(filepath.Dir(path)) // too small a result only makes the reserve larger
 	for _, file := range files {

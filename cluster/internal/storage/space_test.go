@@ -68,6 +68,19 @@ func TestDiskSpace(t *testing.T) {
 	}
 }
 
+// A large raft.db leaves room for the log only if the log is in it.
+func TestGrowthBesideLargeFile(t *testing.T) {
+	t.Parallel()
+	path := filepath.Join(t.TempDir(), LogFile)
+	must(t, os.WriteFile(path, nil, 0o600))
+	must(t, os.Truncate(path, 200<<20))
+	for kind, want := range map[Kind]int64{BoltDB: 16 << 20, WAL: 144 << 20} {
+		if got := (&Log{Path: path, Kind: kind}).Growth(0); got != want {
+			t.Errorf("%s: got %d bytes, want %d", kind, got, want)
+		}
+	}
+}
+
 func TestLogBytesIncludeJournals(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -4,7 +4,7 @@
 // Each commit of bbolt syncs twice in a row, and writes whole pages.  The journal only appends, to
 // one file after the other.  Usually a snapshot makes a file's entries obsolete before all files are
 // full, and the file is reused.  Otherwise the oldest entries move to the backing store in the
-// background.  All of them move at Close.
+// background.  Close moves all of them if they are few.
 //
 // The journal takes an incomplete end for a write that a crash has interrupted.  To detect a lost end,
 // the caller must keep a bound of the last index elsewhere.
@@ -30,16 +30,23 @@ import (
 
 // limits say how large a journal gets.
 type limits struct {
-	// fileBytes is how many bytes of entries a file gets, unless one write has more.  It also limits
-	// the cache of recent entries.
+	// fileBytes is about how many bytes of entries a file gets.  It also limits the cache of recent
+	// entries.
 	fileBytes int64
 	files     int
+	// closeBytes is how many bytes of entries Close moves at most.  In the backing store they take two
+	// or three times the room, so a full journal could outlast the time for a graceful stop, or fill
+	// the disk.
+	closeBytes int64
 }
 
-// defaultLimits has room for what compaction leaves in the log of a node with many events.
-var defaultLimits = limits{fileBytes: 4 << 20, files: 32}
+// MaxBytes is about how large a journal gets.  That is room for what compaction leaves in the log of a
+// node with many events.
+const MaxBytes = 128 << 20
 
-// minFiles is how many files a closed journal has.
+var defaultLimits = limits{fileBytes: MaxBytes / 32, files: 32, closeBytes: 8 << 20}
+
+// minFiles is how many files a new or emptied journal has.
 const minFiles = 2
 
 // Log is raft's log, with the newest entries in the write-ahead log and the older ones in the
@@ -211,7 +218,9 @@ func (l *Log) StoreLogs(entries []*raft.Log) error {
 	for _, e := range entries {
 		bytes += size(e)
 	}
-	if l.active == nil || l.active.end+bytes > l.limits.fileBytes {
+	// A file takes a write of which half fits.  Otherwise events of 1 MiB would leave a quarter of each
+	// file empty, and overflow the journal before each snapshot.
+	if l.active == nil || l.active.end+bytes/2 > l.limits.fileBytes {
 		if err := l.rotate(); err != nil {
 			return err
 		}
@@ -592,17 +601,30 @@ func (l *Log) find(index uint64) (*raft.Log, location) {
 	return nil, p
 }
 
-// Close moves all entries to the log store and closes it.
+// Close closes the journal and the log store.  It first empties a journal that has few entries.
 func (l *Log) Close() error {
 	l.writing.Lock()
 	defer l.writing.Unlock()
+	l.moving.Wait()
 	var err error
-	if l.guard != nil { // the log is not read-only
+	if isWritable := l.guard != nil; isWritable && l.entryBytes() <= l.limits.closeBytes {
 		if err = l.empty(); err == nil {
 			err = l.shrink()
 		}
 	}
-	return errors.Join(err, l.CloseFiles(), l.store.Close())
+	l.freeing.Lock()
+	defer l.freeing.Unlock()
+	return errors.Join(cmp.Or(err, l.failed), l.CloseFiles(), l.store.Close())
+}
+
+// entryBytes returns the size of the journal's entries.
+func (l *Log) entryBytes() (bytes int64) {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	for _, p := range l.locations {
+		bytes += int64(p.size)
+	}
+	return bytes
 }
 
 // shrink removes the files that an empty journal does not need.

@@ -34,7 +34,7 @@ func entry(index, term uint64, bytes int) *raft.Log {
 }
 
 // small makes a journal of which tests use all files.
-var small = limits{fileBytes: 4000, files: 5}
+var small = limits{fileBytes: 4000, files: 5, closeBytes: 16000}
 
 func open(t *testing.T, path string, s Store, guard func(func() error) error) *Log {
 	t.Helper()
@@ -226,6 +226,22 @@ func TestEntriesMoveLate(t *testing.T) {
 		if b, err := os.ReadFile(name); err != nil || !strings.HasPrefix(string(b), "pyrojnl\x01") {
 			t.Errorf("%s: got % x, %v; want a header that earlier versions read", name, b[:min(len(b), 8)], err)
 		}
+	}
+}
+
+// A graceful stop leaves many entries where they are.
+func TestCloseKeepsFullJournal(t *testing.T) {
+	t.Parallel()
+	path, behind := created(t), memory{raft.NewInmemStore()}
+	l := open(t, path, behind, run)
+	l.limits.closeBytes = small.fileBytes
+	fill(t, l, 1, 16)
+	if err := l.Close(); err != nil {
+		t.Fatal(err)
+	}
+	moved, all := entriesOf(t, behind), entriesOf(t, open(t, path, behind, run))
+	if len(moved) != 0 || len(all) != 16 {
+		t.Errorf("got %d entries, and %d in the log store, want 16 and 0", len(all), len(moved))
 	}
 }
 

@@ -8,7 +8,6 @@
 # These points of the checklist are left to you:
 #
 # - Set image, and a storage.class with fast disks that honour fsync. The volumes cannot be changed later.
-# - Choose the log store for those disks: on a cloud's network volumes, add --log-store=wal to args.
 # - Write the ACL of your own services.
 # - Give the PodMonitor and the PrometheusRule the labels that your Prometheus selects.
 # - Copy the backups and the CAs' Secrets out of the Kubernetes cluster, and restore a backup once.

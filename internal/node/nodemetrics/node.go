@@ -126,7 +126,7 @@ var (
 	members   = desc("pyro_raft_members", "Nodes in the configuration.", "suffrage")
 	snapIndex = desc("pyro_raft_snapshot_index", "Index of the last entry in the newest snapshot, 0 if there is none.")
 	snapTime  = desc("pyro_raft_snapshot_timestamp_seconds", "When the newest snapshot was begun, in Unix time; absent if there is none.")
-	logBytes  = desc("pyro_raft_log_file_bytes", "Size of the file with the log.")
+	logBytes  = desc("pyro_raft_log_file_bytes", "Size of the files with the log.")
 	missing   = desc("pyro_topic_segments_missing", "Segment files of durable topics that this node is fetching from its peers.")
 	lost      = desc("pyro_topic_segments_lost", "Segment files of durable topics that no node has.")
 	plain     = desc("pyro_node_plain_connections", "Open connections with other nodes that have no TLS.")
