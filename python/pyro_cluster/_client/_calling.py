@@ -49,7 +49,7 @@ async def _call(group: Group, call: Call) -> Any:
     if BLOCKS_OTHER_CALLS.get() is not None:
         _nest(group, call)
 
-    slots, extra_slots = group.slots, group.extra_slots
+    slots = group.slots
     if group.always_multiplexes:
         call.may_multiplex = True
     try:
@@ -58,8 +58,8 @@ async def _call(group: Group, call: Call) -> Any:
         if call.queued and not slots.enqueue(call):
             await group.wait_for_slot(call, slots)
             now = time.monotonic()
-        if extra_slots is not None:
-            extra_slots.begin(call, now)
+        if group.extra_slots is not None:
+            group.extra_slots.begin(call, now)
 
         if group.is_stale:
             await group.refresh(call)
@@ -85,7 +85,8 @@ async def _call(group: Group, call: Call) -> Any:
             is_unprepared = call.may_multiplex and needs_preparation(group, call, member)
             results = None if is_unprepared else await first_attempt(group, call, member, now)
             if results:
-                group.note_reply(call)
+                if group.extra_slots is not None:
+                    group.note_reply(call)
                 _finish(group, call)
                 return results[0]
 

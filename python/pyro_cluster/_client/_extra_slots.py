@@ -37,7 +37,9 @@ class ExtraSlots:
     def __init__(self, slots: Slots, most_for: Callable[[str], int]) -> None:
         self._slots, self._most_for = slots, most_for
         self._accounts: dict[str, _Account] = {}
-        self._running: dict[Call, tuple[float, int]] = {}  # when each call began, and how many ran with it
+        # For each call: when it began, and the numbers of slots and of replies at that time.
+        self._running: dict[Call, tuple[float, int, int]] = {}
+        self._replies = 0
         self.in_use = 0
 
     def count_earned(self) -> int:
@@ -68,13 +70,14 @@ class ExtraSlots:
 
     def begin(self, call: Call, now: float) -> None:
         """Note that a call has got a slot of either kind."""
-        self._running[call] = now, len(self._running) + 1
+        self._running[call] = now, self._slots.permits + self.in_use, self._replies
 
     def note_reply(self, call: Call) -> None:
+        self._replies += 1
         account = self._accounts.get(call.name)
         if account is None or call not in self._running or call.method.request == DESCRIBE:
             return
-        began, company = self._running[call]
+        began, slots_then, earlier_replies = self._running[call]
         seconds, timely = time.monotonic() - began, _TIMELY * (call.deadline - call.started)
         if seconds > timely or call.needs_plain or call.has_bulky_reply:
             self.take_away(call)
@@ -85,8 +88,9 @@ class ExtraSlots:
         limit = self._slots.count_most()
         is_needed = self._slots.count_tickets() > limit
         # The first calls of a burst are quick even at a slow server, because few were ahead of them. If that server
-        # runs one call at a time, a call now takes this long.
-        worst_case = seconds * (limit + self.in_use) / company
+        # runs one call at a time, a call now takes this long. A call may have overtaken others while they connected.
+        served_with_it = min(slots_then, self._replies - earlier_replies)
+        worst_case = seconds * (limit + self.in_use) / served_with_it
         if is_needed and worst_case <= 2 * timely and account.earned < self._most_for(call.name):
             account.earned += 1
 

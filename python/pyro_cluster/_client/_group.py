@@ -43,6 +43,8 @@ class Group:
     """Whether the next call has to refresh the list of members."""
     plain_slots = PerProcess[Slots | None](lambda _: None)
     """With ``multiplex=True``, ``slots`` are too many for plain connections. Their calls take one of these too."""
+    extra_slots = PerProcess[ExtraSlots | None](lambda _: None)
+    """By default they exist once a call that could earn some has waited, so that they cost other programs no time."""
     _fallback = PerProcess(lambda _: Fallback())
 
     def __init__(self, name: str, dialer: Dialer, policy: Policy) -> None:
@@ -71,11 +73,6 @@ class Group:
     def slots(self) -> Slots:
         may_grow = self.dialer.has_default_limit and not self.policy.calls_nodes
         return Slots(self.runtime, self.dialer.max_connections, self._most_plain_calls if may_grow else None)
-
-    @PerProcess
-    def extra_slots(self) -> ExtraSlots | None:
-        may_earn = self.dialer.multiplex is not False and self.dialer.has_default_limit and not self.policy.calls_nodes
-        return ExtraSlots(self.slots, self._most_extra_calls) if may_earn else None
 
     @PerProcess
     def subset(self) -> Subset:
@@ -168,10 +165,17 @@ class Group:
         if not self.always_multiplexes:
             return
         if not self.slots.grows_at_once:
+            if self.dialer.has_default_limit:
+                self._open_extra_slots()
             self.slots.grow_at_once(min(self.dialer.max_connections, _LEAST_SLOTS), self._most_calls)
             if self.dialer.has_default_limit and self.plain_slots is None:
                 self.plain_slots = self._new_plain_slots()
         self.slots.resize()
+
+    def _open_extra_slots(self) -> ExtraSlots:
+        if self.extra_slots is None:
+            self.extra_slots = ExtraSlots(self.slots, self._most_extra_calls)
+        return self.extra_slots
 
     def _new_plain_slots(self) -> Slots:
         slots = Slots(self.runtime, self.dialer.max_connections, self._most_plain_calls)
@@ -221,7 +225,7 @@ class Group:
         if self.metadata and name in self.metadata.time_limits:
             deadline = min(deadline, call.started + self.metadata.time_limits[name])
         arrived = time.monotonic()
-        extra_slots = self.extra_slots if slots is self.slots and self._may_get_extra_slot(call) else None
+        extra_slots = self._open_extra_slots() if slots is self.slots and self._may_get_extra_slot(call) else None
         if extra_slots is None:
             is_admitted = await slots.wait_in_queue(call, name, deadline)
         else:
@@ -238,6 +242,8 @@ class Group:
         raise call.failure(self.name, reason, TIMEOUT if now >= deadline else Code.OVERLOADED)
 
     def _may_get_extra_slot(self, call: Call) -> bool:
+        if self.dialer.multiplex is False or not self.dialer.has_default_limit or self.policy.calls_nodes:
+            return False
         if self.always_multiplexes:
             return self._fallback.is_active
         return not call.needs_plain and not any(member.needs_thread_for(call.name) for member in self.members)
