@@ -137,6 +137,8 @@ class Fallback:
 
     def __init__(self) -> None:
         self._surplus = collections.Counter[str]()  # by how many the timeouts of a method outnumber its replies
+        self.stalled: set[str] = set()
+        """The methods that have had no reply since their timeouts. The servers may still be running those calls."""
         self._hold = _FIRST_HOLD
         self._timeout = 0.0  # that of the latest call which has timed out
         self._calm_at = self._trial_at = -math.inf
@@ -150,6 +152,7 @@ class Fallback:
             self._calm_at = time.monotonic() + self._timeout
 
     def note_reply(self, call: Call) -> None:
+        self.stalled.discard(call.name)
         if call.name in self._surplus:
             self._surplus -= collections.Counter([call.name])
 
@@ -160,6 +163,8 @@ class Fallback:
         del self._surplus[call.name]
         now, self._timeout = time.monotonic(), call.deadline - call.started
         if not self.is_active:
+            self.stalled.clear()
             is_relapse = self._trial_at <= self._calm_at and now < self._trial_at + _FIRST_HOLD * self._timeout
             self._hold = min(2 * self._hold, _LONGEST_HOLD) if is_relapse else _FIRST_HOLD
+        self.stalled.add(call.name)
         self._calm_at, self._trial_at = now + self._timeout, now + self._hold * self._timeout

@@ -123,6 +123,8 @@ class Group:
         limit = CALLS_PER_OWN_SERVER * servers
         if not self._fallback.is_active:
             limit += max(_EXTRA_CALLS_PER_SERVER * servers - self.extra_slots.in_use, 0)
+        elif self._fallback.stalled:
+            limit = _LEAST_SLOTS * servers  # More calls would keep the servers from working off their backlog.
         if not limit or any(member.multiplexes is False for member in self.members):
             limit += self._plain_limit_of_members()
         return limit + sum(len(member.calls) for member in self._list_own_former_members())

@@ -136,8 +136,8 @@ def test_replies_that_are_slow_or_lost_take_the_slots_away(play, seconds):
 def test_multiplex_true_falls_back_while_calls_time_out_and_recovers(play):
     def script(group):
         group.server.seconds, group.server.is_serial = 0.04, True
-        results = group.load(group.proxy(timeout=4).work, rate=50, seconds=24)
-        assert sum(result is None for result, _ in results[-200:]) > 0.8 * 100
+        results = group.load(group.proxy(timeout=4).work, rate=50, seconds=21)
+        assert sum(result is None for result, _ in results[-150:]) > 0.8 * 75
 
         group.sleep(10)
         group.server.seconds, group.server.is_serial = 3, False
@@ -155,7 +155,7 @@ def test_multiplex_true_recovers_although_calls_keep_waiting(play):
         for seconds in 15, 26:
             group.scheduler.later(seconds, lambda: running.append(group.server.running))
         group.load(proxy.work, rate=30, seconds=27)
-        assert running[0] <= 64 < running[1]
+        assert 16 < running[0] <= 64 < running[1]
 
     play(script, multiplex=True)
 
