@@ -9,7 +9,7 @@ from typing import Any
 
 import serpent
 
-from . import _pydantic
+from . import _pydantic, _serpent_json
 from ._notes import NAMELESS, Notes
 from ._packed import EmptySet
 from ._serpent_cost import DECODER, SMALL
@@ -48,6 +48,8 @@ def dump(value: object, bytes_repr: bool) -> bytes:
 
 
 def parse(payload: bytes) -> Any:
+    if (value := _serpent_json.parse(payload)) is not None:
+        return value
     with contextlib.suppress(TypeError, ValueError):  # A handler would keep the first syntax tree beside the second.
         return serpent.loads(payload)
     return ast.literal_eval(_Repair().visit(ast.parse(str(payload, "utf-8"), mode="eval")))
