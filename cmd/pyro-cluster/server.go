@@ -244,16 +244,16 @@ func runServer(cmd *cobra.Command, cfg server.Config) error {
 func tuneProcess() (loaded, done func()) {
 	openfiles.Keep()
 	ctx, cancel := context.WithCancel(context.Background())
-	var releasing sync.WaitGroup
+	var tuning sync.WaitGroup
 	restore := memory.Loading()
 	loaded = sync.OnceFunc(func() {
 		restore()
-		releasing.Go(func() { memory.ReleaseWhenIdle(ctx) })
+		tuning.Go(func() { memory.Tune(ctx) })
 	})
 	return loaded, func() {
 		cancel()
 		loaded()
-		releasing.Wait()
+		tuning.Wait()
 	}
 }
 

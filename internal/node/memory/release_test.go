@@ -26,3 +26,23 @@ func TestUsage(t *testing.T) {
 		})
 	}
 }
+
+func TestGCPercent(t *testing.T) {
+	t.Parallel()
+	const mb = 1 << 20
+	for _, tt := range []struct {
+		name string
+		now  usage
+		want int
+	}{
+		{"idle", usage{allocated: mb, live: 8 * mb}, 100},
+		{"busy before the first collection", usage{allocated: 10 * mb}, 400},
+		{"busy with a small heap", usage{allocated: 10 * mb, live: 8 * mb}, 400},
+		{"busy with a medium heap", usage{allocated: 10 * mb, live: 20 * mb}, 200},
+		{"busy with a large heap", usage{allocated: 10 * mb, live: 500 * mb}, 100},
+	} {
+		if got := tt.now.gcPercent(usage{}); got != tt.want {
+			t.Errorf("%s: got GOGC %d, want %d", tt.name, got, tt.want)
+		}
+	}
+}
