@@ -7,6 +7,7 @@ import collections
 import heapq
 import itertools
 import math
+import socket
 import threading
 import time
 
@@ -208,8 +209,10 @@ class ServerSocket(End):
     def gettimeout(self):
         return None
 
-    def recv(self, size):
+    def recv(self, size, flags=0):
         data = self.read()
+        if data and flags & socket.MSG_PEEK:
+            self._received.appendleft(data)
         self._interpreter.regain()
         return data
 
