@@ -25,7 +25,7 @@ from pyro_cluster.testing import LocalCluster
 
 ACCOUNTS = [f"account{number}" for number in range(1000)]
 PEER = "PostgreSQL"
-LOG_STORES = "boltdb", "wal"
+OWN = "pyro-cluster"
 SERVERS = 3
 
 serving = contextlib.ExitStack()  # keeps the server of this process open
@@ -137,10 +137,7 @@ def compare(tellers: dict[str, Teller], rounds: int, seconds: float, only_writes
         for _ in range(rounds):
             for system, teller in tellers.items():
                 rates[system].append(rate(teller, call, callers, seconds))
-        cells = [median(rates[PEER])]
-        for store in LOG_STORES:
-            cells += median(rates[store]), ratio(rates[store], rates[PEER])
-        print_row(workload, *cells)
+        print_row(workload, median(rates[PEER]), median(rates[OWN]), ratio(rates[OWN], rates[PEER]))
 
 
 def create_accounts(url: str) -> str:
@@ -165,14 +162,11 @@ def main() -> None:
     with contextlib.ExitStack() as stack:
         url = stack.enter_context(replicated_postgres(options.postgres))
         version = create_accounts(url)
-        clusters = {store: stack.enter_context(LocalCluster(args=["--log-store", store])) for store in LOG_STORES}
+        nodes = stack.enter_context(LocalCluster())
         # The stateless servers need nodes only to be found.
-        tellers = {PEER: stack.enter_context(open_bank(clusters["wal"], PEER, url))}
-        columns = [f"{PEER} {version}"]
-        for store, nodes in clusters.items():
-            tellers[store] = stack.enter_context(open_bank(nodes, store))
-            columns += store, "ratio"
-        print_head("per second", *columns)
+        tellers = {PEER: stack.enter_context(open_bank(nodes, PEER, url))}
+        tellers[OWN] = stack.enter_context(open_bank(nodes, OWN))
+        print_head("per second", f"{PEER} {version}", OWN, "ratio")
         compare(tellers, options.rounds, options.duration, options.only_writes)
 
 
