@@ -10,6 +10,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -36,6 +37,10 @@ import (
 // forward again, which prevents loops.
 const annotationForwarded = servedcall.ForwardedAnnotation
 
+// annotationServiceTime is the first annotation of a reply that the server has held back.  In the answer
+// to a handshake it announces such replies.
+const annotationServiceTime = "PCST"
+
 // defaultKeepaliveTimeout is the default timeout for a server that accepts none of the data sent to it.
 const defaultKeepaliveTimeout = time.Minute
 
@@ -46,7 +51,8 @@ type Conn struct {
 	meta   core.Metadata
 	secure bool // the connection uses TLS
 
-	stableIDs bool // the server takes call ids
+	stableIDs    bool // the server takes call ids
+	holdsReplies bool
 
 	socket     syscall.RawConn // nil unless the connection is TCP
 	unanswered atomic.Int64    // requests sent whose replies have not been read
@@ -150,6 +156,7 @@ func (c *Conn) handshake(data any, token string) error {
 		c.meta.Contracts = expose.ParseContracts(contracts)
 	}
 	c.stableIDs = m.HasAnnotation(callmeta.IDAnnotation)
+	c.holdsReplies = m.HasAnnotation(annotationServiceTime)
 	c.meta.Methods, c.meta.Oneway, c.meta.Attrs, err = dial.ParseMetadata(dict["meta"])
 	return err
 }
@@ -165,6 +172,10 @@ func (r refusal) RefusalCode() errcode.Code { return errcode.OfReason(string(r))
 // Metadata returns what the object offers.
 func (c *Conn) Metadata() core.Metadata { return c.meta }
 
+// HoldsReplies reports whether the server may hold a reply back while it runs the requests behind it.
+// It does so only if the handshake has asked for that.  See [Reply.ServiceTime].
+func (c *Conn) HoldsReplies() bool { return c.holdsReplies }
+
 // Send sends requests, without their idempotency keys: the sender deduplicates.  After an error the
 // server may have received some of them, and the connection is unusable.
 func (c *Conn) Send(requests ...*Request) error {
@@ -176,8 +187,9 @@ func (c *Conn) Send(requests ...*Request) error {
 			return fmt.Errorf("pipeline: send %s: %w", r.Method(), err)
 		}
 		// A server that selects on several sockets does not notice a second request in the same TLS
-		// record.
-		if c.secure || len(out) >= wire.FlushBytes {
+		// record.  One that holds replies does, and holds them only for requests that it has read.
+		needsOwnRecord := c.secure && !c.holdsReplies
+		if needsOwnRecord || len(out) >= wire.FlushBytes {
 			if _, err := c.wire.Write(out); err != nil {
 				return fmt.Errorf("pipeline: send: %w", err)
 			}
@@ -234,12 +246,16 @@ func (c *Conn) Wait() error {
 
 // Receive waits for the reply to the oldest unanswered request.
 func (c *Conn) Receive() (*Reply, error) {
-	message, err := c.readReply()
+	message, serviceTime, err := c.readReply()
 	if err != nil {
 		return nil, fmt.Errorf("pipeline: receive: %w", err)
 	}
 	c.received()
-	return ParseReply(message)
+	reply, err := ParseReply(message)
+	if err == nil {
+		reply.ServiceTime = serviceTime
+	}
+	return reply, err
 }
 
 // ReceiveUpTo is like Receive, with a limit in place of MaxMessageBytes.  It discards a larger reply
@@ -263,36 +279,52 @@ func (c *Conn) ReceiveUpTo(limit int, r *Request) (*Reply, error) {
 func (c *Conn) received() {
 	// Stock servers leave Nagle's algorithm on, so the next reply waits until this one is
 	// acknowledged.  A delayed ACK would take 40 ms.
-	if c.unanswered.Add(-1) > 0 && c.socket != nil && c.wire.In.Buffered() == 0 {
+	if c.unanswered.Add(-1) > 0 && !c.holdsReplies && c.socket != nil && c.wire.In.Buffered() == 0 {
 		acknowledge(c.socket)
 	}
 }
 
-// readReply returns the next reply, uncompressed, in memory of its own.
-func (c *Conn) readReply() ([]byte, error) {
+// readReply returns the next reply, uncompressed, in memory of its own.  A held reply is never large.
+func (c *Conn) readReply() (message []byte, serviceTime time.Duration, err error) {
 	if err := c.skipDrainNotices(); err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	head, err := c.wire.In.Peek(wire.HeaderBytes)
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	h, err := wire.ParseHeader(head, c.wire.Limit)
 	if err == nil && h.Type == wire.MsgResult && h.Flags&wire.FlagCompressed == 0 && h.BodyLen() >= wire.LargeBytes {
 		message := make([]byte, wire.HeaderBytes+h.BodyLen()) // spares a copy
 		_, err := io.ReadFull(c.wire.In, message)
-		return message, err
+		return message, 0, err
 	}
 	m, err := c.wire.ReadMessage()
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	if m.Type != wire.MsgResult {
-		return nil, wire.ErrMessageType(m.Type, "5")
+		return nil, 0, wire.ErrMessageType(m.Type, "5")
 	}
-	message, err := new(relay.Request).AppendReply(nil, m, true)
+	if c.holdsReplies {
+		serviceTime, m.Annotations = cutServiceTime(m.Annotations)
+	}
+	message, err = new(relay.Request).AppendReply(nil, m, true)
 	c.wire.Body = bufpool.KeepLarge(c.wire.Body) // otherwise each connection would retain its largest reply
-	return message, err
+	return message, serviceTime, err
+}
+
+// cutServiceTime returns [Reply.ServiceTime], and the other annotations.
+func cutServiceTime(annotations []byte) (time.Duration, []byte) {
+	if len(annotations) == 0 {
+		return 0, annotations
+	}
+	id, data, rest, err := wire.NextAnnotation(annotations)
+	if err != nil || string(id) != annotationServiceTime || len(data) != 4 {
+		return 0, annotations
+	}
+	microseconds := max(binary.BigEndian.Uint32(data), 1)
+	return time.Duration(microseconds) * time.Microsecond, rest
 }
 
 // Close ends the connection at once.  The server may still run requests that it has got.

@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
@@ -142,4 +143,25 @@ func TestSendKeepsItsBufferUntilWritten(t *testing.T) {
 		requests = append(requests, request)
 	}
 	wantResults(t, c, requests, large, "small")
+}
+
+// The service time concerns only this hop, so it must reach neither the log nor the caller.
+func TestServiceTimeOfHeldReply(t *testing.T) {
+	t.Parallel()
+	result := wire.Header{Type: wire.MsgResult, Serializer: python.Marshal{}.ID()}
+	plain := message(t, result, nil, []byte("N"))
+	held := message(t, result, map[string][]byte{annotationServiceTime: {0, 0, 1, 0}}, []byte("N"))
+	near, far := net.Pipe()
+	defer near.Close()
+	go far.Write(append(held, plain...))
+	c := &Conn{wire: wire.New(near, wire.MaxSendBytes), holdsReplies: true}
+	for _, want := range []time.Duration{256 * time.Microsecond, 0} {
+		reply, err := c.Receive()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if reply.ServiceTime != want || !bytes.Equal(reply.Message, plain) {
+			t.Errorf("got %v and %q, want %v and %q", reply.ServiceTime, reply.Message, want, plain)
+		}
+	}
 }

@@ -136,6 +136,9 @@ func (r *Request) appendHead(dst []byte, object string) ([]byte, error) {
 // Reply is the answer of a server.
 type Reply struct {
 	Message []byte // the encoded message, for [core.Forwarded.Answer]
+	// ServiceTime is how long the server has worked on the request, if it has held the reply back, so
+	// that the time of its arrival does not show that.  It is 0 for any other reply.
+	ServiceTime time.Duration
 
 	flags      uint16
 	serializer uint8
@@ -148,7 +151,7 @@ func ParseReply(message []byte) (*Reply, error) {
 	if err != nil {
 		return nil, fmt.Errorf("pipeline: reply: %w", err)
 	}
-	return &Reply{message, m.Flags, m.Serializer, m.Payload}, nil
+	return &Reply{Message: message, flags: m.Flags, serializer: m.Serializer, payload: m.Payload}, nil
 }
 
 // NewReply returns the reply of a method whose result is a value that marshal has encoded.

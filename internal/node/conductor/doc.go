@@ -22,6 +22,9 @@
 //   - When the primary dies or hangs, or its state cannot be saved, it steps down. All members are
 //     resynced to the committed state, and one takes over. An uncommitted call is retried once, in
 //     a batch of its own, if a caller still waits.
+//   - A server of the Python package sends the replies of a batch together, and each held reply
+//     states its service time. Its kernel sends them soon if a later call hangs, so the oldest
+//     unanswered request is the one that hangs. A skip waits that long before it drops a call.
 //   - The leader writes by compare-and-append, so a deposed leader commits nothing after the first
 //     record of its successor. That also resolves appends whose outcome is unknown.
 //   - A stock server cannot refuse a deposed leader. So the log names a member before it gets a

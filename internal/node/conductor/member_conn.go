@@ -24,6 +24,9 @@ const (
 	dialTimeout = 2 * time.Second
 	// lingerTimeout is how long replies may still arrive after a write has failed.
 	lingerTimeout = 250 * time.Millisecond
+	// maxHoldTime bounds how long a member's kernel holds a reply behind a call that hangs.  Linux
+	// sends it after one retransmission timeout, which is 200 ms plus the round trip.
+	maxHoldTime = 500 * time.Millisecond
 )
 
 // job is a request to a member, with its callbacks.  Exactly one of done and lost is called.  The
@@ -76,6 +79,8 @@ type memberConn struct {
 	mu      sync.Mutex // guards what follows
 	pending []job
 	since   time.Time // when the member could start on pending[0]
+	// unclaimed is the time before since that the service times of held replies have not accounted for.
+	unclaimed time.Duration
 }
 
 // dial connects to a member as the leader of a term.  The connection lasts until it is closed or
@@ -165,7 +170,7 @@ func (l *memberConn) close() {
 func (l *memberConn) room() int { return cap(l.inflight) - len(l.inflight) }
 
 // running returns the oldest unanswered request and for how long the member has had to run it, or
-// nil if the member is idle.
+// nil if the member is idle.  For up to maxHoldTime, that may be a request whose reply is held.
 func (l *memberConn) running() (*pipeline.Request, time.Duration) {
 	j, age := l.oldest()
 	return j.request, age
@@ -220,7 +225,7 @@ func (l *memberConn) write(work []job) error {
 	}
 	l.mu.Lock()
 	if len(l.pending) == 0 {
-		l.since = time.Now()
+		l.since, l.unclaimed = time.Now(), 0
 	}
 	l.pending = append(l.pending, work...)
 	l.mu.Unlock()
@@ -320,7 +325,7 @@ func (l *memberConn) receive() {
 		if len(reply.Message) <= maxErrorBytes {
 			previous = reply
 		}
-		j.done(reply, l.answered())
+		j.done(reply, l.answered(reply))
 	}
 	for j := range l.inflight {
 		loseAll([]job{j})
@@ -328,11 +333,19 @@ func (l *memberConn) receive() {
 }
 
 // answered removes the oldest pending request, and returns how long it took.
-func (l *memberConn) answered() time.Duration {
+//
+// Held replies arrive together, so each of them states its time.  The reply that releases them gets the
+// rest, with the round trip, and so the times of a batch add up to its duration.
+func (l *memberConn) answered(reply *pipeline.Reply) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := time.Now()
-	took := now.Sub(l.since)
+	l.unclaimed += now.Sub(l.since)
+	took := l.unclaimed
+	if reply.ServiceTime > 0 {
+		took = min(took, reply.ServiceTime)
+	}
+	l.unclaimed -= took
 	if len(l.pending) > 0 { // empty if the member replied before the request was written
 		l.pending[0] = job{}
 		l.pending = l.pending[1:]

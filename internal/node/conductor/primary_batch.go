@@ -364,18 +364,41 @@ func errFailedTwice(object, method, hint string) error {
 	return python.PyroError.New("the server failed in both attempts to run %s; %s is unchanged%s", method, object, hint)
 }
 
-func (p *primary) skip(context.Context) (method string, err error) {
+func (p *primary) skip(ctx context.Context) (method string, err error) {
 	p.mu.Lock()
-	b := p.running
-	if b != nil {
-		if request, age := b.link.running(); age >= probeAfter {
-			b.skipped, method = request, request.Method()
+	b, request := p.slowRequestLocked()
+	p.mu.Unlock()
+	if request == nil {
+		return "", errNothingToSkip
+	}
+	if b.link.conn.HoldsReplies() {
+		// The request may have ended just now, with its reply held behind the call that hangs.
+		select {
+		case <-time.After(maxHoldTime):
+		case <-ctx.Done():
+			return "", context.Cause(ctx)
 		}
 	}
+	p.mu.Lock()
+	later, laterRequest := p.slowRequestLocked()
+	isStillRunning := later == b && laterRequest == request
+	if isStillRunning {
+		b.skipped = request
+	}
 	p.mu.Unlock()
-	if method == "" {
+	if !isStillRunning {
 		return "", errNothingToSkip
 	}
 	b.link.disconnect(errSkipped)
-	return method, nil
+	return request.Method(), nil
+}
+
+// slowRequestLocked returns the request that the operator may skip, and its batch, or nil.
+func (p *primary) slowRequestLocked() (*batch, *pipeline.Request) {
+	if b := p.running; b != nil {
+		if request, age := b.link.running(); age >= probeAfter {
+			return b, request
+		}
+	}
+	return nil, nil
 }

@@ -38,10 +38,16 @@ type loneEngine struct {
 }
 
 func startEngine(w *tills, term uint64) *loneEngine {
+	return startEngineWith(w, term, func(*Options) {})
+}
+
+func startEngineWith(w *tills, term uint64, adjust func(*Options)) *loneEngine {
 	w.elect("nobody")
 	time.Sleep(time.Second) // the node's own engine stops
 	e := &loneEngine{tills: w, faults: &faultyLog{node: w.nodes["a"]}}
-	s := New(w.nodes["a"].service.opts)
+	opts := w.nodes["a"].service.opts
+	adjust(&opts)
+	s := New(opts)
 	s.cluster = e.faults
 	t, _ := s.cluster.LocalView().Topic(topicOf("till"))
 	ctx, cancel := context.WithCancel(w.Context())

@@ -119,6 +119,9 @@ func (p *primary) offers() map[string]any {
 	// methods that only the definition declares read-only.
 	offers["outbox"] = append([]string{}, p.definition.Read...)
 	offers["commits_reads"] = true // see [resyncReport]
+	// No caller gets a reply before its batch has ended, so the server may send them all at once.  In
+	// active mode that would delay callers, and blame the wrong call for a crash.
+	offers["held_replies"] = true
 	return offers
 }
 

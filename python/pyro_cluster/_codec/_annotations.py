@@ -46,6 +46,7 @@ SAME_TLS = "PCHT"  # in a health check and its answer: a new connection would ge
 UNREADY = "PCUR"  # in a join, why the member is not ready
 CALLER = "PCWH"  # who has called a replicated object
 DELTA = "PCTB"  # the leader asks a replica for a delta: its id, and the mark of the latest commit
+SERVICE_TIME = "PCST"  # how long a replica has worked on a reply that it has held back; also an offer
 
 # About the values in a message.
 PACKED = "PCPK"  # in the handshake, this end reads packed messages; in a call through a node, the packed call

@@ -7,13 +7,15 @@ A server also reads a request in which end-to-end annotations, such as those of 
 The fingerprints of typed records may precede them too, and are the one annotation that a reply may have.
 
 A call of a replicated object is *relayed*. Its request has the packed call in an annotation, and gets to the server with its
-caller and its id, but no deadline. The leader adds IS_LEADER to its reply.
+caller and its id, but no deadline. The leader adds IS_LEADER to its reply. It ends a batch of such calls
+with a request for the delta, in marshal.
 
 Each function returns None for any other message, and for one that is wrong. The slow path then deals with it.
 """
 
 from __future__ import annotations
 
+import functools
 import math
 import struct
 import uuid
@@ -23,9 +25,9 @@ from typing import Any
 from Pyro5 import config
 from Pyro5.protocol import FLAGS_CORR_ID, MSG_INVOKE, MSG_RESULT
 
-from . import _annotations, _packed
+from . import _annotations, _marshal, _packed
 from ._encoding import is_envelope, open_envelope
-from ._values import SERPENT
+from ._values import MARSHAL, SERPENT
 from ._wire import HEADER_SIZE, MAGIC, MIN_COMPRESSED, PREFIX, Message
 
 type _Call = tuple[str, str, tuple[Any, ...], dict[str, Any]]
@@ -35,6 +37,9 @@ annotations, and the call.
 
 Either id may be empty.
 """
+
+GET_STATE = "pc_get_state"
+"""The method by which the leader gets the state of a replica, or a delta."""
 
 _LARGEST = 1 << 14  # the size of the largest fast-path payload, in bytes
 
@@ -55,12 +60,16 @@ _REPLY_WITHOUT_ID = struct.Struct("!10sHII16xIB")  # This includes the first byt
 _REQUEST_START = PREFIX + struct.pack("!BBH", MSG_INVOKE, SERPENT, 0)
 _CORRELATED_REQUEST_START = PREFIX + struct.pack("!BBH", MSG_INVOKE, SERPENT, FLAGS_CORR_ID)
 REQUEST_STARTS = _REQUEST_START, _CORRELATED_REQUEST_START
+DELTA_REQUEST_START = PREFIX + struct.pack("!BBH", MSG_INVOKE, MARSHAL, 0)
 _REPLY_START = PREFIX + struct.pack("!BBH", MSG_RESULT, SERPENT, FLAGS_CORR_ID)
 _MAGIC = struct.pack("!I", MAGIC)
 _BEFORE_MILLISECONDS = _MAGIC + _DEADLINE
 
 _SIZES = struct.Struct("!12sII")  # the start of a header, and the sizes of the payload and of the annotations
 _IS_LEADER = _ANNOTATION.pack(_annotations.IS_LEADER.encode(), 0)
+_SERVICE_TIME = _ANNOTATION.pack(_annotations.SERVICE_TIME.encode(), 4)
+_SERVICE_TIME_SIZE = len(_SERVICE_TIME) + 4
+_TIMED_HEADER = struct.Struct("!16sI20s8sI")  # a header around the size of its annotations, and then the service time
 
 _PACKED_RESULT = 0x91  # msgpack's array of one
 _RESULT_START = bytes([_PACKED_RESULT])
@@ -177,6 +186,33 @@ def read_relayed_request(received: bytes, typed: bool) -> Request | None:
         return message.seq, correlation, math.inf, call_id, False, annotations, (target, method, args, kwargs)
     except Exception:  # noqa: BLE001 - the slow path reports it
         return None
+
+
+def read_delta_request(received: bytes, target: str) -> Message | None:
+    """Parse the request with which the leader ends a batch."""
+    try:
+        message = Message(received)
+        if message.size != len(received) or not received.startswith(DELTA_REQUEST_START):
+            return None
+        message.complete(received)
+        is_for_delta = message.annotations.keys() == {_annotations.DELTA}
+        return message if is_for_delta and _gets_state(bytes(message.data), target) else None
+    except Exception:  # noqa: BLE001 - the slow path reports it
+        return None
+
+
+@functools.lru_cache(maxsize=64)  # The payload is the same for all batches of an object.
+def _gets_state(payload: bytes, target: str) -> bool:
+    called, method, args, kwargs = _marshal.parse(payload)
+    return called == target and method == GET_STATE and not args and not kwargs
+
+
+def with_service_time(reply: bytes, seconds: float) -> bytes:
+    """Return a reply with SERVICE_TIME as its first annotation."""
+    _, _, annotated = _SIZES.unpack_from(reply)
+    after_sizes, microseconds = reply[_SIZES.size : HEADER_SIZE], int(seconds * 1e6)
+    head = _TIMED_HEADER.pack(reply, annotated + _SERVICE_TIME_SIZE, after_sizes, _SERVICE_TIME, microseconds)
+    return head + reply[HEADER_SIZE:]
 
 
 def _read_before_deadline(received: bytes) -> tuple[dict[str, memoryview], int]:

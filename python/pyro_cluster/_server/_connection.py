@@ -19,6 +19,7 @@ from .._codec._wire import HEADER_SIZE, PREFIX, SERVER_SEQUENCE, Message, encode
 from .._io._runtime import poller
 from ._caller import wait_until
 from ._context import Identity
+from ._held_replies import HeldReplies
 from ._watcher import WATCHER
 
 FIRST_READ = 1 << 14  # an idle connection has this much allocated
@@ -43,6 +44,7 @@ class Connection(socketutil.SocketConnection):  # type: ignore[misc]
     is_lane = False
     is_multiplexed = False  # whether the handshake has agreed on that
     is_for_extra_calls = False  # whether its client multiplexes only calls that could wait
+    held: HeldReplies | None = None  # None unless the peer is a leader that has asked for held replies
     latest_iterator = ""  # the id of the one that it has opened or read last
 
     def __init__(self, sock: socket.socket, peer: Any) -> None:
@@ -104,9 +106,14 @@ class Connection(socketutil.SocketConnection):  # type: ignore[misc]
         message.complete(received, largest)
 
     def receive(self, size: int) -> bytes:
+        held = self.held
+        if held:
+            held.release()  # The leader may send nothing more until it has the replies.
         data: bytes = self.sock.recv(size)
         if not data:
             raise errors.ConnectionClosedError("the client has closed the connection")
+        if held and self.idle_since is not None:
+            held.note_request()
         return data
 
     def send_reply(self, reply: bytes | Pieces) -> None:
@@ -116,13 +123,19 @@ class Connection(socketutil.SocketConnection):  # type: ignore[misc]
         self.owes_reply = False
         if self._is_shared:
             self._finish_notice()
+        held = self.held
+        if held and (timed := held.hold(reply, has_next_request=bool(self.unread))):
+            reply, held = timed, None  # A later reply releases this one.
+
         if isinstance(reply, Pieces):
             for piece in reply.pieces:
                 self.sock.sendall(piece)
-            return
-        sent = self.sock.send(reply)  # With TLS, sendall() is a slow loop in Python.
-        if sent < len(reply):
-            self.sock.sendall(memoryview(reply)[sent:])
+        else:
+            sent = self.sock.send(reply)  # With TLS, sendall() is a slow loop in Python.
+            if sent < len(reply):
+                self.sock.sendall(memoryview(reply)[sent:])
+        if held:
+            held.release()
 
     def _finish_notice(self) -> None:
         with self._sharing:

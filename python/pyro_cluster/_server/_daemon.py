@@ -30,6 +30,7 @@ from ._dispatch import Dispatcher
 from ._failures import refusal, serializer_of
 from ._fast_path import FastPath, is_possible
 from ._guard import GREETING
+from ._held_replies import CAN_HOLD, HeldReplies
 from ._multiplexer import Host, Multiplexer
 from ._on_loop import OnLoop
 from ._reactor import REACTOR
@@ -354,6 +355,9 @@ class Daemon:
             connection.packs = True
         elif connection.credentials is not None and isinstance(hello["handshake"], dict):
             connection.packs = "packed" in hello["handshake"]  # the leader, in primary mode
+        if CAN_HOLD and getattr(connection.credentials, "takes_held_replies", False):
+            annotations[_annotations.SERVICE_TIME] = b""
+            connection.held = HeldReplies(connection.sock)
         connection.is_ours = _annotations.ABILITIES in request.annotations
         if connection.is_ours:
             abilities = (request.annotations[_annotations.ABILITIES] or b"\0")[0]

@@ -164,6 +164,10 @@ class Dispatcher:
     def serves(self, target: str) -> bool:
         return target in self._builtins
 
+    def builtin(self, method: str) -> Callable[..., Any] | None:
+        """Return one of the ``extra`` methods."""
+        return self._builtins[self.name].get(method)
+
     def capacity_of(self, member: str) -> Capacity:
         return self._own_capacities.get(member, self.capacity)
 

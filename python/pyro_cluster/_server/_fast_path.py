@@ -2,7 +2,7 @@
 
 A small call has no hot spot, and its time depends on how much code it runs. So the fast path skips all of
 the dispatcher's steps that cannot apply to such a call. It leaves other requests untouched, and has the dispatcher
-reply to every failure.
+reply to every failure. It also answers the request for the delta, with which the leader ends a batch of writes.
 """
 
 from __future__ import annotations
@@ -20,14 +20,14 @@ from .._codec import _fast_messages
 from .._codec._encoding import ServerCodec
 from .._codec._large import Pieces
 from .._codec._notes import Notes
-from .._codec._values import SERPENT
+from .._codec._values import MARSHAL, SERPENT
 from .._codec._wire import Message
 from .._io._ids import as_uuid, fresh_uuid
 from ._connection import FIRST_READ, Connection
 from ._context import CURRENT
 from ._dispatch import Dispatcher
 from ._encoder import Encoder
-from ._request import begin
+from ._request import begin, enter
 from ._stats import OK, SLOW, STATS
 
 
@@ -49,27 +49,67 @@ class FastPath:
         self._read = _fast_messages.read_relayed_request if self._is_leader else _fast_messages.read_request
         self._codec = ServerCodec.for_packed_call(serializers_by_id[SERPENT], dispatcher.typing)
         self._encoder = dispatcher.encoder(self._codec, connection)
+        delta_codec = ServerCodec(serializers_by_id[MARSHAL], {}, connection.packs, dispatcher.typing)
+        self._delta_encoder = dispatcher.encoder(delta_codec, connection)
         self._served_context = contextvars.Context()
         self._served_context.run(BLOCKS_OTHER_CALLS.set, dispatcher.limits_concurrency)
+        self._get_state = dispatcher.builtin(_fast_messages.GET_STATE)
 
     def answer_while_eligible(self) -> None:
         """Answer requests until one needs the slow path, and leave that request in the connection's buffer."""
+        if self._is_leader:
+            self._answer_batches()
+            return
         connection = self._connection
-        while not connection.unread or (
-            self._is_leader and connection.unread.startswith(_fast_messages.REQUEST_STARTS)
-        ):
+        while not connection.unread:
             # The client is still busy with the last reply, so these preparations do not delay it.
             own_id, own_uuid = fresh_uuid()
             context = self._served_context.copy()
 
-            received = connection.unread or connection.receive(FIRST_READ)
-            following = b""
-            if self._is_leader:  # It sends a batch of requests at once.
-                received, following = _fast_messages.split_first(received)
-            connection.unread = following
+            received = connection.receive(FIRST_READ)
             if not self._answer(connection, self._encoder, received, own_id, own_uuid, context):
-                connection.unread = received + following
+                connection.unread = received
                 return
+
+    def _answer_batches(self) -> None:
+        """Like ``answer_while_eligible``, for the leader, which sends many requests at once."""
+        connection = self._connection
+        while True:
+            unread = connection.unread or connection.receive(FIRST_READ)
+            received, connection.unread = _fast_messages.split_first(unread)
+            if received.startswith(_fast_messages.DELTA_REQUEST_START):
+                is_answered = self._answer_delta(received)
+            else:
+                context = self._served_context.copy()
+                is_answered = self._answer(connection, self._encoder, received, *fresh_uuid(), context)
+            if not is_answered:
+                connection.unread = unread
+                return
+
+    def _answer_delta(self, received: bytes) -> bool:
+        """Answer the bytes if they are a request for the delta, and report whether they were."""
+        connection, dispatcher, encoder = self._connection, self._dispatcher, self._delta_encoder
+        request = _fast_messages.read_delta_request(received, dispatcher.name)
+        if request is None or self._get_state is None or dispatcher.activity.is_draining:
+            return False
+
+        call, context = enter(connection, request), contextvars.Context()
+        call._member = None
+        context.run(CURRENT.set, call)
+        connection.idle_since, connection.owes_reply = None, True
+        dispatcher.activity.begin()
+        try:
+            try:
+                change = context.run(self._get_state)
+                member = _fast_messages.GET_STATE
+                reply = context.run(dispatcher.reply, connection, request, context, encoder, member, change)
+            except Exception as error:  # noqa: BLE001 - the leader gets it
+                _, reply = context.run(dispatcher.reply_to_error, request, encoder, call, error)
+            call._has_ended = True
+            connection.send_reply(reply)
+        finally:
+            connection.idle_since = dispatcher.activity.end()
+        return True
 
     def answer_on(self, lane: Connection) -> bool:
         """Answer the request of a lane if it is eligible, and report whether it was. Threads may do this at once."""

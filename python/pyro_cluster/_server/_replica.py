@@ -47,6 +47,7 @@ class _Credentials(NamedTuple):
     serial: int  # Connections are numbered in the order of their handshakes.
     offer: Offer | None  # None if the leader takes no events
     commits_reads: bool  # whether the leader commits a batch of reads if set_state asks for that
+    takes_held_replies: bool
 
 
 class Replica:
@@ -109,7 +110,11 @@ class Replica:
                 raise Pyro5.errors.SecurityError(f"the leader of term {term} was deposed in term {self._leader.term}")
             self._leader = _Leader(token, term)
             offer = Offer(token, frozenset(handshake["outbox"])) if "outbox" in handshake else None
-            return _Credentials(self._leader, next(self._serials), offer, bool(handshake.get("commits_reads")))
+            commits_reads, takes_held_replies = (
+                bool(handshake.get("commits_reads")),
+                bool(handshake.get("held_replies")),
+            )
+            return _Credentials(self._leader, next(self._serials), offer, commits_reads, takes_held_replies)
 
     def read(self, operation: Operation) -> Any:
         return self._call(lambda obj: self._execute(operation, obj))

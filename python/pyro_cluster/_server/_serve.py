@@ -15,6 +15,7 @@ from .._client import _aio_cluster
 from .._client._cluster import Cluster
 from .._client._core import DEFAULT_TIMEOUT
 from .._client._shared_cluster import shared_cluster
+from .._codec._fast_messages import GET_STATE
 from .._codec._parameter_classes import parameter_classes
 from .._codec._typing import Typing
 from .._codec._wire import MAX_HANDSHAKE_BYTES
@@ -451,7 +452,7 @@ class Server:
             self.name,
             self._interface,
             self._as_own_method(replica.read) if replica else self._run,
-            {"pc_get_state": replica.get_state, "pc_set_state": replica.set_state} if replica else None,
+            {GET_STATE: replica.get_state, "pc_set_state": replica.set_state} if replica else None,
             Capacity(self._options.max_concurrency, self._options.max_abandoned),
             self._options.max_oneway,
             self._interceptors,
