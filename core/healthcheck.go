@@ -43,11 +43,11 @@ func (p *Proxy) CheckHealth(ctx context.Context, objects ...string) (confirmed b
 }
 
 // CheckRenewal reports whether a monitor may go on using its TLS connection, because a new one would
-// show nothing else: the server has the same TLS settings, its certificates are still valid, and it
-// accepts a connection at the same address.  That costs far less than a handshake.
+// show nothing else: the server has the same TLS settings, its certificates are still valid, and a new
+// connection reaches the same daemon.  That costs far less than a handshake.
 //
-// It is false without TLS, and for servers that cannot tell.  It does not compare the proxy's own
-// settings.  Call it after [Proxy.CheckHealth] has confirmed the server.
+// It is false without TLS, and for servers that cannot tell, such as those with a validator of their own.
+// It does not compare the proxy's own settings.  Call it after [Proxy.CheckHealth] has confirmed the server.
 func (p *Proxy) CheckRenewal(ctx context.Context) (isSame bool) {
 	err := p.with(ctx, true, func(taken conn) error {
 		c := taken.(*clientConn)
@@ -56,7 +56,8 @@ func (p *Proxy) CheckRenewal(ctx context.Context) (isSame bool) {
 			return nil
 		}
 		answer, err := c.pingWith(ctx, noCallMeta.with(wire.AnnotationHealthCheck, nil).with(wire.AnnotationSameTLS, nil))
-		isSame = err == nil && answer.HasAnnotation(wire.AnnotationSameTLS) && p.knock(ctx, c)
+		id, _ := answer.Annotation(wire.AnnotationSameTLS)
+		isSame = err == nil && len(id) > 0 && p.knock(ctx, c, id)
 		return err
 	})
 	return err == nil && isSame
@@ -68,29 +69,34 @@ func hasExpired(state tls.ConnectionState) bool {
 	return slices.ContainsFunc(all, func(c *x509.Certificate) bool { return time.Now().After(c.NotAfter) })
 }
 
-// knock reports whether a new connection reaches the peer of c, and that accepts it.
-func (p *Proxy) knock(ctx context.Context, c *clientConn) bool {
-	peer := c.Socket.RemoteAddr()
-	nc, err := p.dialSocket(ctx, peer.Network(), c.endpoint)
+// knock reports whether the server with this id accepts a new connection to the endpoint of c.
+func (p *Proxy) knock(ctx context.Context, c *clientConn, id []byte) bool {
+	nc, err := p.dialSocket(ctx, c.Socket.RemoteAddr().Network(), c.endpoint)
 	if err != nil {
 		return false
 	}
 	defer nc.Close()
 	defer context.AfterFunc(ctx, func() { nc.Close() })()
-	if nc.RemoteAddr().String() != peer.String() {
-		return false
-	}
-	var echo [len(dial.Knock)]byte
+	answer := make([]byte, len(id))
 	if _, err = io.WriteString(nc, dial.Knock); err == nil {
-		_, err = io.ReadFull(nc, echo[:])
+		_, err = io.ReadFull(nc, answer)
 	}
-	return err == nil && string(echo[:]) == dial.Knock
+	return err == nil && slices.Equal(answer, id)
 }
 
-var (
-	healthConfirmed  = Annotations{wire.AnnotationHealthCheck: {}}
-	renewalConfirmed = Annotations{wire.AnnotationHealthCheck: {}, wire.AnnotationSameTLS: {}}
-)
+func (c *serverConn) answerKnock() {
+	c.checksHealth.Store(true)
+	_, _ = io.WriteString(c.raw, c.daemon.id) // Without it, the monitor makes a whole handshake.
+}
+
+// isRenewable reports whether a new connection's handshakes would go as those of c did.
+func (c *serverConn) isRenewable() bool {
+	opts := &c.daemon.opts
+	tc, hasTLS := c.Socket.(*tls.Conn)
+	return hasTLS && (opts.ValidateHandshake == nil || c.isSkippable) && handshake.IsUnchanged(opts.TLS, tc)
+}
+
+var healthConfirmed = Annotations{wire.AnnotationHealthCheck: {}}
 
 // answerHealthCheck returns the annotations for the answer to a PING, which may be a health check.
 func (c *serverConn) answerHealthCheck(ping wire.Message) Annotations {
@@ -108,9 +114,8 @@ func (c *serverConn) answerHealthCheck(ping wire.Message) Annotations {
 			return nil
 		}
 	}
-	tc, hasTLS := c.Socket.(*tls.Conn)
-	if hasTLS && ping.HasAnnotation(wire.AnnotationSameTLS) && handshake.IsUnchanged(c.daemon.opts.TLS, tc) {
-		return renewalConfirmed
+	if ping.HasAnnotation(wire.AnnotationSameTLS) && c.isRenewable() {
+		return Annotations{wire.AnnotationHealthCheck: {}, wire.AnnotationSameTLS: []byte(c.daemon.id)}
 	}
 	return healthConfirmed
 }

@@ -56,6 +56,7 @@ type serverConn struct {
 	isAdmitted       atomic.Bool                               // the handshake has succeeded, for other goroutines
 	dismissed        atomic.Bool                               // set by Daemon.DismissClients to drain this connection alone
 	isVisitor        atomic.Bool                               // it has asked for an object that the daemon does not have
+	isSkippable      bool                                      // see servedcall.DeclareSkippable
 	checksHealth     atomic.Bool                               // the client is a monitor, see Proxy.CheckHealth
 	sendNotice       atomic.Pointer[func(notice []byte) error] // nil before the handshake, and unless multiplexed
 }

@@ -200,6 +200,10 @@ func (c *servedCall) Value(key any) any {
 		if c.handshake {
 			return func(g servedcall.Gate) { c.conn.gate = g }
 		}
+	case servedcall.SkippableKey:
+		if c.handshake {
+			return func() { c.conn.isSkippable = true }
+		}
 	case batchIndexKey:
 		return nil
 	case callIDKey:

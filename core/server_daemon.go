@@ -2,6 +2,7 @@ package core
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -31,6 +32,7 @@ import (
 type Daemon struct {
 	ln      *listener.Closing
 	opts    DaemonOptions
+	id      string // random; tells a health check that a new connection has reached this daemon
 	clients *quota.Table
 	base    python.URI   // URI of every object, without the id
 	workers workerPool   // its stack mark is also used by runMarked
@@ -96,6 +98,7 @@ func NewDaemon(ln net.Listener, opts DaemonOptions) (*Daemon, error) {
 	d := &Daemon{
 		ln:      &listener.Closing{Listener: ln},
 		opts:    opts,
+		id:      rand.Text(),
 		base:    base,
 		panics:  paniclog.Log{Logger: logger},
 		workers: workerPool{mark: newStackMark()},

@@ -27,7 +27,7 @@ func (c *serverConn) handshake(ctx context.Context) bool {
 	}
 	ctx = handshake.WithClient(ctx, c.raw)
 	if err := c.handshakeTLS(ctx); errors.Is(err, dial.ErrKnock) {
-		c.checksHealth.Store(true)
+		c.answerKnock()
 		return false
 	} else if err != nil {
 		c.logRefused(ctx, "", err)

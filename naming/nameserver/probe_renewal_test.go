@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"net"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -46,7 +47,7 @@ func (b *renewalBench) issue(t *testing.T, life time.Duration) *tls.Config {
 	return &tls.Config{Certificates: []tls.Certificate{pair}}
 }
 
-func startRenewalBench(t *testing.T, life time.Duration, hasCallback bool) *renewalBench {
+func startRenewalBench(t *testing.T, life time.Duration, hasCallback bool, change ...func(*core.DaemonOptions)) *renewalBench {
 	b := &renewalBench{ca: testcert.New(t, "ca")}
 	b.server.Store(b.issue(t, life))
 	b.node.Store(&tls.Config{RootCAs: b.ca.Pool})
@@ -54,7 +55,11 @@ func startRenewalBench(t *testing.T, life time.Duration, hasCallback bool) *rene
 	if hasCallback {
 		config = &tls.Config{GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return &b.server.Load().Certificates[0], nil }}
 	}
-	b.keptBench = startKeptBench(t, core.DaemonOptions{TLS: config, Observer: b}, func(k *keptBench) {
+	opts := core.DaemonOptions{TLS: config, Observer: b}
+	for _, f := range change {
+		f(&opts)
+	}
+	b.keptBench = startKeptBench(t, opts, func(k *keptBench) {
 		k.Proxy.TLSSource = b.node.Load
 		k.OnCertificate = func(_ python.URI, expires time.Time) { b.seen.Store(&sighting{time.Now(), expires}) }
 		dial := k.Proxy.Dial
@@ -107,6 +112,20 @@ func TestRenewalHidesNoFailureOfNewConnections(t *testing.T) {
 		"the certificate expires":    func(_ *testing.T, b *renewalBench) { b.advance(life - time.Minute) },
 		"the node trusts another CA": func(t *testing.T, b *renewalBench) { b.node.Store(&tls.Config{RootCAs: testcert.New(t, "other").Pool}) },
 		"connections are refused":    func(_ *testing.T, b *renewalBench) { b.redirect.Store(new(keptHost + ":2")) },
+		"connections reach a server without the objects": func(t *testing.T, b *renewalBench) {
+			ln, err := b.process.Listen(t.Context(), keptHost+":2")
+			if err != nil {
+				t.Fatal(err)
+			}
+			other, err := core.NewDaemon(ln, core.DaemonOptions{TLS: b.server.Load()})
+			if err != nil {
+				t.Fatal(err)
+			}
+			var serving sync.WaitGroup
+			serving.Go(func() { other.Serve(t.Context()) })
+			t.Cleanup(serving.Wait)
+			b.redirect.Store(new(keptHost + ":2"))
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -120,4 +139,25 @@ func TestRenewalHidesNoFailureOfNewConnections(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestHangingValidatorIsNoticedInHalfAMinute(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var hangs atomic.Bool
+		b := startRenewalBench(t, time.Hour, false, func(opts *core.DaemonOptions) {
+			opts.ValidateHandshake = func(ctx context.Context, _ any) (any, error) {
+				if hangs.Load() {
+					<-ctx.Done()
+				}
+				return "hello", nil
+			}
+		})
+		b.advance(time.Minute)
+		hangs.Store(true)
+		b.advance(32 * time.Second)
+		if got := b.suspects("g"); got != 3 {
+			t.Errorf("got %d suspects, want 3", got)
+		}
+	})
 }

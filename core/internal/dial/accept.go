@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"os"
 
@@ -34,7 +33,6 @@ func AcceptTLS(ctx context.Context, c *wire.Conn, raw net.Conn, config *tls.Conf
 	if plain, ok := errors.AsType[tls.RecordHeaderError](err); ok && plain.Conn != nil {
 		switch {
 		case string(plain.RecordHeader[:]) == Knock:
-			_, _ = io.WriteString(plain.Conn, Knock) // Without the echo, the monitor makes a whole handshake.
 			return nil, ErrKnock
 		case string(plain.RecordHeader[:4]) == wire.HeaderTag:
 			refusePlain(plain.Conn)
@@ -48,11 +46,11 @@ func AcceptTLS(ctx context.Context, c *wire.Conn, raw net.Conn, config *tls.Conf
 }
 
 // Knock is what a health check sends in place of a TLS handshake, to see that the server still accepts
-// connections.  The server echoes it and hangs up.  It has the length of a record's header, and begins
-// with recordHandshake.
+// connections.  The server answers with its id, and hangs up.  It has the length of a record's header,
+// and begins with recordHandshake.
 const Knock = "\x16PCHT"
 
-// ErrKnock is the error of [AcceptTLS] after it has answered a [Knock].
+// ErrKnock is the error of [AcceptTLS] for a [Knock], which the caller must answer.
 var ErrKnock = errors.New("a health check has knocked")
 
 // recordHandshake is the first byte of a connection by TLS (RFC 8446, 5.1); Pyro's messages begin

@@ -48,6 +48,8 @@ func (g *Guard) ValidateHandshake(ctx context.Context, hello any) (answer any, e
 		if answer, err = g.opts.Validate(context.WithValue(ctx, handshakeKey{}, &own), hello); err != nil {
 			return nil, err
 		}
+	} else {
+		servedcall.DeclareSkippable(ctx)
 	}
 	if own.checksCalls && g.opts.Intercepts {
 		return answer, nil // The program's guard may know the object by another name.

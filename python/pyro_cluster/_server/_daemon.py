@@ -89,6 +89,7 @@ class Daemon:
         self._admitting = threading.Lock()
         self._contracts = contracts
         self._tls = tls
+        self._id = os.urandom(16)  # tells a health check that a new connection has reached this server
         self._validate = validate
         self._connections: set[Connection | Multiplexer] = set()
         self._lanes: set[Connection] = set()  # the calls of multiplexed connections that count as connections
@@ -317,7 +318,7 @@ class Daemon:
         keep_alive(sock)
         sock.settimeout(_HANDSHAKE_TIMEOUT)
         if context := self._tls():
-            answer_knock(sock)
+            answer_knock(sock, self._id)
             sock = context.wrap_socket(sock, server_side=True)
         return Connection(sock, peer)
 
@@ -467,7 +468,7 @@ class Daemon:
         elif self._confirms_health(bytes(objects)):
             annotations[_annotations.HEALTH_CHECK] = b""
             if _annotations.SAME_TLS in request.annotations and is_unchanged(self._tls, connection.sock):
-                annotations[_annotations.SAME_TLS] = b""
+                annotations[_annotations.SAME_TLS] = self._id
         connection.send(reply_to(request, b"pong", annotations, kind=protocol.MSG_PING))
 
     def _confirms_health(self, objects: bytes) -> bool:

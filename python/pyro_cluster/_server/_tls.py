@@ -66,8 +66,9 @@ def is_unchanged(source: Callable[[], ssl.SSLContext | None], sock: socket.socke
     return isinstance(source, Reloading) and isinstance(sock, ssl.SSLSocket) and source() is sock.context
 
 
-def answer_knock(sock: socket.socket) -> None:
-    """Wait for the first bytes of a connection. If they are a knock, echo it and raise `Knocked`."""
+def answer_knock(sock: socket.socket, server_id: bytes) -> None:
+    """Wait for the first bytes of a connection. If they are a knock, send the id and raise `Knocked`."""
     if sock.recv(len(_KNOCK), socket.MSG_PEEK) == _KNOCK:
-        sock.sendall(sock.recv(len(_KNOCK)))
+        sock.recv(len(_KNOCK))
+        sock.sendall(server_id)
         raise Knocked

@@ -45,29 +45,33 @@ def health_check(address, context):
     with context.wrap_socket(socket.create_connection(address, 60), server_hostname=address[0]) as sock:
         connection = socketutil.SocketConnection(sock)
         ask(protocol.MSG_CONNECT, serpent.dumps({"handshake": "hello", "object": "shop"}), {}, protocol.MSG_CONNECTOK)
-        yield lambda: set(ask(protocol.MSG_PING, b"ping", {"PCHC": b"", "PCHT": b""}, protocol.MSG_PING))
+        yield lambda: ask(protocol.MSG_PING, b"ping", {"PCHC": b"", "PCHT": b""}, protocol.MSG_PING)
 
 
 def test_a_health_check_learns_of_a_new_certificate(files):
     with serving(Reloading(files.server, files.paths)) as address, health_check(address, files.client()) as ask:
-        assert ask() == {"PCHC", "PCHT"}
+        assert ask().keys() == {"PCHC", "PCHT"}
         files.cert.write_bytes(files.cert.read_bytes() + b"\n")
-        assert ask() == {"PCHC"}
+        assert ask().keys() == {"PCHC"}
 
 
 def test_a_server_does_not_vouch_for_a_context_that_its_program_may_change(files):
     context = files.server()
     with serving(lambda: context) as address, health_check(address, files.client()) as ask:
-        assert ask() == {"PCHC"}
+        assert ask().keys() == {"PCHC"}
 
 
-def test_a_knock_is_echoed_and_not_logged(files, caplog):
+def test_a_knock_shows_which_server_it_has_reached_and_is_not_logged(files, caplog):
+    def knock(address):
+        with socket.create_connection(address, 60) as sock, sock.makefile("rb") as reply:
+            sock.sendall(KNOCK)
+            return reply.read()
+
     caplog.set_level(logging.DEBUG, "pyro_cluster.serve")
-    with serving(Reloading(files.server, files.paths)) as address, socket.create_connection(address, 60) as sock:
-        sock.sendall(KNOCK)
-        with sock.makefile("rb") as reply:
-            assert reply.read() == KNOCK
-    assert not caplog.records
+    tls = Reloading(files.server, files.paths)
+    with serving(tls) as address, serving(tls) as other, health_check(address, files.client()) as ask:
+        assert knock(address) == ask()["PCHT"] != knock(other)
+        assert not caplog.records
 
 
 def test_an_idle_member_reports_less_often(monkeypatch):

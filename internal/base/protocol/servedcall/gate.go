@@ -16,3 +16,10 @@ type SetGateKey struct{}
 
 // SetGate gives the connection of the handshake of ctx a gate.
 func SetGate(ctx context.Context, g Gate) { ctx.Value(SetGateKey{}).(func(Gate))(g) }
+
+// SkippableKey is the context key of the func() that [DeclareSkippable] calls.
+type SkippableKey struct{}
+
+// DeclareSkippable says that the validator of the handshake of ctx has run none of the program's code, which
+// might hang the next time.  A health check then need not repeat the handshake.
+func DeclareSkippable(ctx context.Context) { ctx.Value(SkippableKey{}).(func())() }
