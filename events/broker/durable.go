@@ -160,7 +160,7 @@ func (d *durable) readShared(ctx context.Context, q readRequest) ([]byte, error)
 			events = withoutLetters(events)
 		}
 		encoded := appendStored(nil, events)
-		if err == nil && len(encoded) >= minRecentBytes {
+		if err == nil && t.Created != 0 && len(encoded) >= minRecentBytes {
 			d.recent.add(&recentReply{q, t.Created, events[len(events)-1].Number, encoded})
 		}
 		return encoded, err

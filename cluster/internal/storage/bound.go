@@ -72,7 +72,7 @@ func checkLastIndex(d *Dir, log raft.LogStore) error {
 	}
 	last, err := log.LastIndex()
 	if bound := binary.BigEndian.Uint64(b); err == nil && last < bound {
-		return Damaged(d.File(LogFile), fmt.Sprintf("ends with entry %d, and had entry %d", last, bound))
+		return Damaged(d.File(LogFile), fmt.Sprintf("the log, including any journal, ends with entry %d, and had entry %d", last, bound))
 	}
 	return err
 }
