@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -293,6 +294,9 @@ func (r *run) reportScript(rep *report.Report, usage script.Usage) {
 	rep.Generator.Saturated = usage.Saturated
 	if usage.Saturated {
 		remedy := "raise --processes, up to the number of idle cores"
+		if !c.NoPin && runtime.GOOS == "linux" {
+			remedy += ", or pass --no-pin if the tasks start programs or compute in native code"
+		}
 		if isStarved := usage.PeakShare < 0.5; isStarved {
 			remedy = "other programs took the rest, so use a machine with idle cores"
 		}

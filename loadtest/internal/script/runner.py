@@ -17,7 +17,7 @@ import sys
 import threading
 import time
 import traceback
-from collections.abc import Generator, Iterator
+from collections.abc import Callable, Generator, Iterator
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -168,7 +168,8 @@ def run_task(name: str, seed: int) -> Message:
 class Threads:
     """Starts each task at once. The generator limits their number, and a task that it has given up keeps its thread."""
 
-    def __init__(self) -> None:
+    def __init__(self, cpu_seconds: Callable[[], float]) -> None:
+        self._cpu_seconds = cpu_seconds
         self._requests: queue.SimpleQueue[Message] = queue.SimpleQueue()
         # This has an item for each idle thread. A Semaphore would do, but it is written in Python and much slower.
         self._idle: list[None] = []
@@ -187,7 +188,7 @@ class Threads:
             began = time.perf_counter()
             reply = run_task(request["task"], request["seed"])
             reply["seconds"] = time.perf_counter() - began
-            reply["cpu"] = time.process_time()
+            reply["cpu"] = self._cpu_seconds()
             reply["id"] = request["id"]
             self._idle.append(None)
             send(reply)
@@ -262,9 +263,14 @@ class Pin:
         self._all: list[int] = []
         if sys.platform == "linux" and CORE_NUMBER >= 0 and getattr(sys, "_is_gil_enabled", lambda: True)():
             self._all = sorted(os.sched_getaffinity(0))
+        self._applies = len(self._all) >= PROCESSES
+
+    def cpu_seconds(self) -> float:
+        """Return the CPU time so far, with that of the programs that have shared the process's core."""
+        return time.process_time() + (sum(os.times()[2:4]) if self._applies else 0.0)
 
     def set(self, is_pinned: bool) -> None:
-        if sys.platform == "linux" and len(self._all) >= PROCESSES:
+        if sys.platform == "linux" and self._applies:
             own = self._all[CORE_NUMBER % len(self._all)]
             # A sandbox may forbid this, or the core may have been taken away. The pin only adds speed.
             with contextlib.suppress(OSError):
@@ -273,7 +279,8 @@ class Pin:
 
 def main() -> None:
     announce()
-    threads, checks, pin = Threads(), Checks(), Pin()
+    pin = Pin()
+    threads, checks = Threads(pin.cpu_seconds), Checks()
     pin.set(True)
     for line in requests:
         request = msgspec.json.decode(line)
