@@ -18,11 +18,14 @@ _SYNTAX = re.compile(r"(?:[-+.0-9e,:\[\]{}' ]++|True|False|None)*+")
 
 
 def parse(payload: bytes) -> list[Any] | dict[str, Any] | None:
-    """Return what ``serpent.loads`` would. Return None for damaged text, and for data such as tuples, sets and bytes."""
+    """Return what ``serpent.loads`` would. Return None for damaged text, many escapes, and data that JSON lacks."""
     if payload[: len(_HEADER) + 1] not in (_HEADER + b"[", _HEADER + b"{"):
         return None
     try:
-        parts = _STRING.split(str(payload[len(_HEADER) :], "utf-8"))
+        text = str(payload[len(_HEADER) :], "utf-8")
+        if 2 * (text.count("\\") + text.count('"')) > text.count(","):
+            return None  # Converting so many escapes would take longer than Python's parser does.
+        parts = _STRING.split(text)
         syntax = "'".join(parts[::2])
         if not _SYNTAX.fullmatch(syntax):
             return None
