@@ -56,6 +56,10 @@ async def _call(group: Group, call: Call) -> Any:
     try:
         if call.session:
             await join_session(group, call, call.session)
+        if group.always_multiplexes and (fallback := group.fallback) and call.queued and fallback.covers(call, now):
+            if not fallback.slots.enqueue(call):
+                await group.wait_for_slot(call, fallback.slots)
+            now = time.monotonic()
         if call.queued and not slots.enqueue(call):
             await group.wait_for_slot(call, slots)
             now = time.monotonic()

@@ -6,7 +6,6 @@ Only asyncio clients have them, so all of this runs in one thread.
 from __future__ import annotations
 
 import collections
-import math
 import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -15,6 +14,9 @@ from ._call import DESCRIBE, Call
 from ._slots import KEEP_EXTRA, Slots
 
 _TIMELY = 0.25  # the share of its timeout within which a reply is timely
+# An exception may come from a backend that the extra calls have overrun. So the next replies earn nothing, and a
+# method that raises more often than once in that many calls has no extra slots.
+_REPLIES_FOR_EXCEPTION, _MOST_OWED = 100, 10_000
 
 
 @dataclass
@@ -22,6 +24,7 @@ class _Account:
     """The extra slots of one method."""
 
     earned: int = 0
+    owed: int = 0  # timely replies that will earn nothing
     needed_at: float = 0.0
     holders: set[Call] = field(default_factory=set)
     waiting: collections.OrderedDict[Call, None] = field(default_factory=collections.OrderedDict)
@@ -79,8 +82,13 @@ class ExtraSlots:
             return
         began, slots_then, earlier_replies = self._running[call]
         seconds, timely = time.monotonic() - began, _TIMELY * (call.deadline - call.started)
-        if seconds > timely or call.needs_plain or call.has_bulky_reply:
+        if call.has_raised:
+            account.owed = min(account.owed + _REPLIES_FOR_EXCEPTION, _MOST_OWED)
+        if seconds > timely or call.needs_plain or call.has_bulky_reply or call.has_raised:
             self.take_away(call)
+            return
+        if account.owed:
+            account.owed -= 1
             return
         if not account.waiting:
             return
@@ -98,6 +106,10 @@ class ExtraSlots:
         """Take one slot from a call's method, and those that it does not use, since they would admit further calls."""
         if account := self._accounts.get(call.name):
             account.earned = max(min(account.earned, len(account.holders)) - 1, 0)
+            if account.holders and call not in account.holders:
+                # The call's ordinary slot goes to an extra call, or the queue would send the next call after it.
+                self._slots.overdraw(account.holders.pop())
+                self.in_use -= 1
 
     def release(self, call: Call) -> None:
         """Give up a call's slot, and pass on the slots that are free or newly earned."""
@@ -122,49 +134,3 @@ class ExtraSlots:
             if slots.let_pass(call):
                 account.holders.add(call)
                 self.in_use += 1
-
-
-_TIMEOUTS_TO_FALL_BACK = 8
-_FIRST_HOLD, _LONGEST_HOLD = 5, 80  # in timeouts of a call
-
-
-class Fallback:
-    """Decides when a client with ``multiplex=True`` has to earn its slots, because its calls time out.
-
-    The fallback ends when no call has had to wait for the length of a timeout. If calls keep waiting, only a trial
-    shows whether the servers are still overloaded. So it also ends after a hold, which doubles with each relapse.
-    """
-
-    def __init__(self) -> None:
-        self._surplus = collections.Counter[str]()  # by how many the timeouts of a method outnumber its replies
-        self.stalled: set[str] = set()
-        """The methods that have had no reply since their timeouts. The servers may still be running those calls."""
-        self._hold = _FIRST_HOLD
-        self._timeout = 0.0  # that of the latest call which has timed out
-        self._calm_at = self._trial_at = -math.inf
-
-    @property
-    def is_active(self) -> bool:
-        return time.monotonic() < min(self._calm_at, self._trial_at)
-
-    def note_wait(self) -> None:
-        if self.is_active:
-            self._calm_at = time.monotonic() + self._timeout
-
-    def note_reply(self, call: Call) -> None:
-        self.stalled.discard(call.name)
-        if call.name in self._surplus:
-            self._surplus -= collections.Counter([call.name])
-
-    def note_timeout(self, call: Call) -> None:
-        self._surplus[call.name] += 1
-        if self._surplus[call.name] < _TIMEOUTS_TO_FALL_BACK:
-            return
-        del self._surplus[call.name]
-        now, self._timeout = time.monotonic(), call.deadline - call.started
-        if not self.is_active:
-            self.stalled.clear()
-            is_relapse = self._trial_at <= self._calm_at and now < self._trial_at + _FIRST_HOLD * self._timeout
-            self._hold = min(2 * self._hold, _LONGEST_HOLD) if is_relapse else _FIRST_HOLD
-        self.stalled.add(call.name)
-        self._calm_at, self._trial_at = now + self._timeout, now + self._hold * self._timeout

@@ -14,7 +14,8 @@ from .._io._runtime import log
 from . import _budget
 from ._call import TIMEOUT, Call
 from ._connection import Metadata
-from ._extra_slots import ExtraSlots, Fallback
+from ._extra_slots import ExtraSlots
+from ._fallback import Fallback
 from ._keys import Keys
 from ._member import Dialer, Member
 from ._policy import Policy
@@ -45,7 +46,8 @@ class Group:
     """With ``multiplex=True``, ``slots`` are too many for plain connections. Their calls take one of these too."""
     extra_slots = PerProcess[ExtraSlots | None](lambda _: None)
     """By default they exist once a call that could earn some has waited, so that they cost other programs no time."""
-    _fallback = PerProcess(lambda _: Fallback())
+    fallback = PerProcess[Fallback | None](lambda _: None)
+    """It exists with ``multiplex=True``, and the extra slots then add to its slots."""
 
     def __init__(self, name: str, dialer: Dialer, policy: Policy) -> None:
         self.name = name
@@ -117,14 +119,9 @@ class Group:
 
     def _most_calls(self) -> int:
         """Return the limit of ``slots`` for ``multiplex=True``, once some member multiplexes."""
-        if self.extra_slots is None:
+        if not self.dialer.has_default_limit:
             return self.dialer.max_connections
-        servers = sum(bool(member.multiplexes) for member in self.members)
-        limit = CALLS_PER_OWN_SERVER * servers
-        if not self._fallback.is_active:
-            limit += max(_EXTRA_CALLS_PER_SERVER * servers - self.extra_slots.in_use, 0)
-        elif self._fallback.stalled:
-            limit = _LEAST_SLOTS * servers  # More calls would keep the servers from working off their backlog.
+        limit = CALLS_PER_MULTIPLEXING_SERVER * sum(bool(member.multiplexes) for member in self.members)
         if not limit or any(member.multiplexes is False for member in self.members):
             limit += self._plain_limit_of_members()
         return limit + sum(len(member.calls) for member in self._list_own_former_members())
@@ -132,7 +129,7 @@ class Group:
     def _most_extra_calls(self, method: str) -> int:
         """Return the limit of extra slots, which is 0 if the method may have none."""
         if self.always_multiplexes:
-            servers = sum(bool(member.multiplexes) for member in self.members) if self._fallback.is_active else 0
+            servers = sum(bool(member.multiplexes) for member in self.members)
         elif any(member.needs_thread_for(method) for member in self.members):
             servers = 0
         else:
@@ -146,8 +143,8 @@ class Group:
     def note_reply(self, call: Call) -> None:
         if self.extra_slots is not None:
             self.extra_slots.note_reply(call)
-            if self.always_multiplexes:
-                self._fallback.note_reply(call)
+            if self.fallback is not None:
+                self.fallback.note_reply(call)
 
     def note_refusal(self, call: Call) -> None:
         """Note that a server is full, or cannot take a call on a lane."""
@@ -158,9 +155,8 @@ class Group:
         if self.extra_slots is None:
             return
         self.extra_slots.take_away(call)
-        if self.always_multiplexes and time.monotonic() >= call.deadline:
-            self._fallback.note_timeout(call)
-            self.slots.resize()
+        if self.fallback is not None and time.monotonic() >= call.deadline:
+            self.fallback.note_timeout(call)
 
     def note_multiplexing(self) -> None:
         """With ``multiplex=True``, raise the limit of calls in flight, because a member has agreed to multiplex."""
@@ -168,7 +164,9 @@ class Group:
             return
         if not self.slots.grows_at_once:
             if self.dialer.has_default_limit:
-                self._open_extra_slots()
+                fallback = self.fallback = Fallback(self.runtime, lambda: CALLS_PER_OWN_SERVER * len(self.members))
+                fallback.slots.admission = self.slots.admission
+                self.extra_slots = ExtraSlots(fallback.slots, self._most_extra_calls)
             self.slots.grow_at_once(min(self.dialer.max_connections, _LEAST_SLOTS), self._most_calls)
             if self.dialer.has_default_limit and self.plain_slots is None:
                 self.plain_slots = self._new_plain_slots()
@@ -218,6 +216,8 @@ class Group:
         if self.plain_slots is not None:
             self.plain_slots.release(call)
         if self.extra_slots is not None:
+            if self.fallback is not None:
+                self.fallback.slots.release(call)
             self.extra_slots.release(call)
             call.may_multiplex = self.always_multiplexes
 
@@ -227,11 +227,11 @@ class Group:
         if self.metadata and name in self.metadata.time_limits:
             deadline = min(deadline, call.started + self.metadata.time_limits[name])
         arrived = time.monotonic()
-        extra_slots = self._open_extra_slots() if slots is self.slots and self._may_get_extra_slot(call) else None
+        extra_slots = self._open_extra_slots() if self._may_get_extra_slot(call, slots) else None
         if extra_slots is None:
             is_admitted = await slots.wait_in_queue(call, name, deadline)
         else:
-            is_admitted = await self._wait_for_either_slot(call, extra_slots, deadline)
+            is_admitted = await self._wait_for_either_slot(call, slots, extra_slots, deadline)
         now = time.monotonic()
         if now - arrived >= _LONG_WAIT and not (extra_slots and extra_slots.is_growing(name)):
             self._warn_of_default_limit(now - arrived, slots.permits)
@@ -243,19 +243,20 @@ class Group:
         )
         raise call.failure(self.name, reason, TIMEOUT if now >= deadline else Code.OVERLOADED)
 
-    def _may_get_extra_slot(self, call: Call) -> bool:
-        if self.dialer.multiplex is False or not self.dialer.has_default_limit or self.policy.calls_nodes:
-            return False
+    def _may_get_extra_slot(self, call: Call, slots: Slots) -> bool:
         if self.always_multiplexes:
-            return self._fallback.is_active
+            return self.fallback is not None and slots is self.fallback.slots
+        is_adaptive = self.dialer.multiplex is None and self.dialer.has_default_limit and not self.policy.calls_nodes
+        if not is_adaptive or slots is not self.slots:
+            return False
         return not call.needs_plain and not any(member.needs_thread_for(call.name) for member in self.members)
 
-    async def _wait_for_either_slot(self, call: Call, extra_slots: ExtraSlots, deadline: float) -> bool:
-        if self.always_multiplexes and self.slots.count_tickets() > self._most_calls():
-            self._fallback.note_wait()
+    async def _wait_for_either_slot(self, call: Call, slots: Slots, extra_slots: ExtraSlots, deadline: float) -> bool:
+        if self.fallback is not None:
+            self.fallback.note_wait()
         try:
             extra_slots.enqueue(call)
-            return await self.slots.wait_in_queue(call, call.name, deadline)
+            return await slots.wait_in_queue(call, call.name, deadline)
         finally:
             extra_slots.dequeue(call)
             call.may_multiplex = self.always_multiplexes or extra_slots.holds(call)

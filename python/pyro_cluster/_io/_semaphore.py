@@ -88,6 +88,10 @@ class Semaphore:
         place.turn.set()
         return True
 
+    def overdraw(self, ticket: object) -> None:
+        """Give a ticket that has passed a permit, even if none is free."""
+        self._holders.add(self._places.get(ticket, ticket))
+
     def release(self, ticket: object) -> None:
         """Give up the ticket's permit or place in the queue, if it has one."""
         self._holders.discard(ticket)

@@ -5,6 +5,7 @@ client/test_earned_lanes.py has real lanes.
 """
 
 import collections
+import math
 
 import pyro_cluster as pc
 import pytest
@@ -15,7 +16,7 @@ from scripted_group import ScriptedGroup
 class Server:
     """A method takes ``seconds``. With ``is_serial`` it runs one call at a time, and the others queue."""
 
-    seconds, is_serial = 1.0, False
+    seconds, is_serial, most_allowed = 1.0, False, math.inf
 
     def __init__(self, group, member):
         self._group, self._free_at = group, 0.0
@@ -23,6 +24,8 @@ class Server:
         group.server = self
 
     def work(self, seconds=None):
+        if self.running >= self.most_allowed:
+            raise ValueError("the backend is full")
         now = self._group.now
         self._free_at = (max(self._free_at, now) if self.is_serial else now) + (seconds or self.seconds)
         self.running += 1
@@ -168,3 +171,25 @@ def test_a_few_timeouts_cause_no_fallback(play):
         assert group.peak(100, timeout=4) >= 100
 
     play(script, multiplex=True)
+
+
+def test_a_fallback_spares_the_other_methods(play):
+    def script(group):
+        proxy, patient = group.proxy(timeout=2), group.proxy(timeout=60)
+        for _ in range(100):
+            group.scheduler.spawn(lambda: patient.other(8))
+        assert group.burst(20, lambda: proxy.work(3)) == {pc.OutcomeUnknown: 20}
+        assert group.burst(100, lambda: proxy.other(1.5)) == {type(None): 100}
+        assert group.burst(10, lambda: proxy.work(0.1)) == {type(None): 10}
+        group.sleep(8)
+
+    play(script, multiplex=True)
+
+
+def test_exceptions_stop_the_growth_that_overruns_a_backend(play):
+    def script(group):
+        group.server.most_allowed = 100
+        outcomes = group.burst(600, group.proxy(timeout=30).work)
+        assert 0 < outcomes[ValueError] < 30
+
+    play(script)

@@ -1,0 +1,74 @@
+"""Limits the methods whose calls time out, for a client with ``multiplex=True``. All of this runs in one thread."""
+
+from __future__ import annotations
+
+import collections
+import math
+import sys
+import time
+from collections.abc import Callable
+
+from .._io._runtime import Runtime
+from ._call import Call
+from ._slots import Slots
+
+_TIMEOUTS_TO_FALL_BACK = 8
+_FIRST_HOLD, _LONGEST_HOLD = 5, 80  # in timeouts of a call
+_STALLED_SHARE = 4  # While a method has no replies, the limit is divided by this.
+
+
+class Fallback:
+    """Makes the calls of such methods take one of its ``slots``, of which there are ``limit()``, before their usual one.
+
+    Other methods neither wait for these slots nor use them up. The fallback ends when no call has had to wait for the
+    length of a timeout. If calls keep waiting, only a trial shows whether the servers are still overloaded. So it also
+    ends after a hold, which doubles with each relapse.
+    """
+
+    def __init__(self, runtime: Runtime, limit: Callable[[], int]) -> None:
+        self._limit = limit
+        self.slots = Slots(runtime, 1)
+        self.slots.grow_at_once(1, self._count_slots)
+        self._surplus = collections.Counter[str]()  # by how many the timeouts of a method outnumber its replies
+        self._held_until: dict[str, float] = {}  # by method
+        self._stalled: set[str] = set()  # the methods that have had no reply since their timeouts
+        self._hold = _FIRST_HOLD
+        self._timeout = 0.0  # that of the latest call which has timed out
+        self._calm_at = self._trial_at = -math.inf
+
+    def _is_active(self, now: float) -> bool:
+        return now < self._calm_at and now < self._trial_at
+
+    def covers(self, call: Call, now: float) -> bool:
+        return self._is_active(now) and now < self._held_until.get(call.name, now)
+
+    def _count_slots(self) -> int:
+        if not self._is_active(time.monotonic()):
+            return sys.maxsize
+        # The servers may still be running the calls that have timed out, and more calls would prolong their backlog.
+        return self._limit() // _STALLED_SHARE if self._stalled else self._limit()
+
+    def note_wait(self) -> None:
+        if self.slots.count_tickets() > self._count_slots():
+            self._calm_at = time.monotonic() + self._timeout
+
+    def note_reply(self, call: Call) -> None:
+        self._stalled.discard(call.name)
+        if call.name in self._surplus:
+            self._surplus -= collections.Counter([call.name])
+
+    def note_timeout(self, call: Call) -> None:
+        self._surplus[call.name] += 1
+        if self._surplus[call.name] < _TIMEOUTS_TO_FALL_BACK:
+            return
+        del self._surplus[call.name]
+        now, self._timeout = time.monotonic(), call.deadline - call.started
+        if not self._is_active(now):
+            self._stalled.clear()
+            self._held_until.clear()
+            is_relapse = self._trial_at <= self._calm_at and now < self._trial_at + _FIRST_HOLD * self._timeout
+            self._hold = min(2 * self._hold, _LONGEST_HOLD) if is_relapse else _FIRST_HOLD
+        self._stalled.add(call.name)
+        self._calm_at, self._trial_at = now + self._timeout, now + self._hold * self._timeout
+        self._held_until[call.name] = self._trial_at
+        self.slots.resize()
