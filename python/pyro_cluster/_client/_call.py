@@ -128,8 +128,6 @@ class Call:
     """The members that have pushed back, with their estimated queueing times."""
     queues_at: Member | None = None
     """The member of ``waits`` at which the call has chosen to queue."""
-    watched_leader: Member | None = None
-    """The leader, while the call checks it more often than usual because other calls wait there too."""
 
     def __init__(
         self,
@@ -160,13 +158,6 @@ class Call:
         self.key_hash = options.key_hash
         self.check_every = min(PROBE_AFTER, options.silence_timeout / 3)
         self.first_wait = min(self.check_every, options.hedge_after)
-
-    def watch_leader(self, leader: Member, check_every: float) -> None:
-        self.watched_leader = leader
-        self.first_wait = self.check_every = check_every
-
-    def stop_watching_leader(self) -> None:
-        self.watched_leader, self.check_every = None, PROBE_AFTER
 
     def may_move_from(self, attempt: Attempt) -> bool:
         """Report whether ``retry_on`` and ``hedge_after`` apply. They need other members that can do the same."""

@@ -21,7 +21,6 @@ from ._connect import join_session
 from ._fast_path import first_attempt
 from ._group import Group
 from ._multiplexing import needs_preparation
-from ._policy import LEADER_SILENCE
 from ._slow_path import SlowPath
 
 
@@ -83,8 +82,6 @@ async def _call(group: Group, call: Call) -> Any:
                 name = call.method.name
                 for_stream = group.returns_stream.get(name, True)
                 member = group.subset.pick((), name, for_stream) or group.policy.pick(members, name, for_stream)
-                if member is group.policy.leader and member is not None and member.calls:
-                    call.watch_leader(member, LEADER_SILENCE)
 
         if member is not None:
             if group.tracer:

@@ -382,13 +382,13 @@ class Member:
         if not is_waiting and not self._dialer.runtime.closed:
             deadline = now + max(seconds, self.connect_allowance)
             self._timed_probe = now, deadline
-            self._spawn_probe(deadline, is_extra=True)
+            self._spawn_probe(deadline)
 
-    def _spawn_probe(self, deadline: float, is_extra: bool = False) -> None:
+    def _spawn_probe(self, deadline: float) -> None:
         with contextlib.suppress(RuntimeError):  # no thread can start, as in an atexit handler
-            self._dialer.runtime.spawn(self._probe(deadline, is_extra), f"probe of {self.uri}")
+            self._dialer.runtime.spawn(self._probe(deadline), f"probe of {self.uri}")
 
-    async def _probe(self, deadline: float, is_extra: bool) -> None:
+    async def _probe(self, deadline: float) -> None:
         allowed = deadline - time.monotonic()
         try:
             await self.backoff.wait_for_turn(deadline)
@@ -404,8 +404,7 @@ class Member:
                 self._note_failed_probe(error, allowed)
         else:
             self.readmit()
-        if self.ejected or not is_extra:  # An extra probe that passes must not delay the detection of a later hang.
-            self._next_probe = time.monotonic() + _PROBE_INTERVAL
+        self._next_probe = time.monotonic() + _PROBE_INTERVAL
 
     async def _probe_without_dns(self, lookup_error: BaseException, allowed: float) -> None:
         """Check the server at its last addresses, for the calls that wait there.

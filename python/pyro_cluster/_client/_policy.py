@@ -14,12 +14,6 @@ from ._member import Member
 # Seconds after its last answer for which the leader is preferred. Clients with little traffic stay spread over the nodes.
 _FOLLOW_LEADER_FOR = 0.05
 
-# A leader that hangs holds all calls that have followed it, so they probe it sooner than other calls probe their member.
-LEADER_SILENCE = 0.05
-"""Seconds without any answer after which concurrent calls probe the leader."""
-_LEADER_PROBE_TIMEOUT = 0.125
-_LEADER_PROBE_INTERVAL = 0.25  # Each probe costs the leader a handshake.
-
 
 class Policy:
     """What all policies share. Threads use one without a lock."""
@@ -28,8 +22,6 @@ class Policy:
     """Whether the members are servers of their own, which may be busy, or run different versions."""
     calls_nodes = False
     """Whether this package makes the calls, to the nodes. It knows their contracts, and paces them itself."""
-    leader: Member | None = None
-    """The node that has last answered for a replicated object as the leader."""
     random = PerProcess(lambda _: Random())  # The application may have seeded the global generator.
 
     def __init__(self) -> None:
@@ -44,9 +36,6 @@ class Policy:
 
     def note_answer_of_leader(self, member: Member) -> None:
         """A node has answered for a replicated object, and has said that it did not have to forward the call."""
-
-    def probe_leader(self, leader: Member, now: float) -> None:
-        """Probe the leader if it has fallen silent while it has several calls of this client."""
 
     def note_result(self, member: Member, sent: float) -> None:
         """Record that the method has returned. ``sent`` is the time at which the request was sent."""
@@ -65,22 +54,21 @@ class Balanced(Policy):
     """The policy for a name. It spreads the calls, and avoids a member that fails far more often than its peers."""
 
     spreads_calls = True
-    _follows_until = _next_leader_probe = 0.0
+    _leader: Member | None = None
+    _follows_until = 0.0
 
     def pick(self, members: list[Member], method: str = "", for_stream: bool = False) -> Member | None:
-        leader = self.leader
-        if leader and time.monotonic() < self._follows_until and leader.is_healthy and leader in members:
-            return leader
+        leader = self._leader
+        if leader and time.monotonic() < self._follows_until:
+            # Concurrent calls stay spread, or a leader that hangs would hold up all of them.
+            is_idle = leader.is_healthy and not leader.calls
+            if is_idle and leader in members:
+                return leader
         return pick(members, self.preferred, False, self.random, method, for_stream)
 
     def note_answer_of_leader(self, member: Member) -> None:
-        self.leader = member
+        self._leader = member
         self._follows_until = time.monotonic() + _FOLLOW_LEADER_FOR
-
-    def probe_leader(self, leader: Member, now: float) -> None:
-        if now - leader.answered_at >= LEADER_SILENCE and now >= self._next_leader_probe:
-            self._next_leader_probe = now + _LEADER_PROBE_INTERVAL
-            leader.probe_within(_LEADER_PROBE_TIMEOUT)
 
     def note_leader(self, location: str, members: list[Member]) -> None:
         # The leader's host name may have several addresses.
@@ -95,7 +83,7 @@ class Balanced(Policy):
         self._count_failure(attempt, members, is_of_stream)
 
     def note_failure(self, attempt: Attempt, members: list[Member]) -> None:
-        self.leader = None
+        self._leader = None
         attempt.member.failures.note_no_answer(attempt.sent)
         self._count_failure(attempt, members)
 

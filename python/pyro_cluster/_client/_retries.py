@@ -413,10 +413,6 @@ class Retries:
 
     def _probe(self, attempt: Attempt, now: float) -> None:
         member, timeout = attempt.member, self._silence_timeout(attempt)
-        if member is self._call.watched_leader:
-            self._group.policy.probe_leader(member, now)
-            if now - attempt.sent >= CONNECT_TIMEOUT:  # The usual rules are as quick from here on.
-                self._call.stop_watching_leader()
         if timeout == math.inf or member.ejected:
             if now - attempt.sent >= PROBE_AFTER:
                 member.probe()
@@ -425,9 +421,7 @@ class Retries:
 
     def _is_silent(self, attempt: Attempt, now: float) -> bool:
         timeout = self._silence_timeout(attempt)
-        if attempt.member is self._call.watched_leader:
-            has_waited = True
-        elif timeout == math.inf:
+        if timeout == math.inf:
             has_waited = attempt.sent <= now - CONNECT_TIMEOUT
         else:
             # A call that was sent to a member which was already silent need not wait for all of the timeout again.

@@ -12,7 +12,7 @@ import pyro_cluster as pc
 import pytest
 from fast_paths import without_fast_path
 from Pyro5.api import current_context
-from pyro_cluster._client import _policy, _retries
+from pyro_cluster._client import _policy
 from pyro_cluster._client._slow_path import SlowPath
 from pyro_cluster._server._dispatch import Dispatcher
 from pyro_cluster.testing import LocalCluster
@@ -196,9 +196,8 @@ def test_consecutive_calls_follow_the_leader(connect, local_cluster, nodes_of_ca
         assert till.total() == 7 * 60
 
 
-@pytest.fixture
-def waiting_reads(connect, local_cluster, nodes_of_calls, picked):
-    """A function that begins twelve reads, which wait at the primary, and an event that lets them run."""
+@pytest.mark.long
+def test_concurrent_calls_stay_spread(local_cluster, nodes_of_calls, picked):
     may_run = threading.Event()
 
     def hold(call):
@@ -206,49 +205,19 @@ def waiting_reads(connect, local_cluster, nodes_of_calls, picked):
             may_run.wait(BOUND)
         return contextlib.nullcontext()
 
-    def begin():
-        nodes_of_calls(till, pause=0)
-        picked.clear()
-        reads = []
-        for _ in range(12):
-            reads.append(threads.submit(till.total))
-            wait_until(lambda: len(picked) >= len(reads))
-        return reads
-
     with (
         pc.Server("till", Till(), replicated=True, drain_timeout=0, interceptors=[hold]),
-        connect(local_cluster.address) as cluster,
+        pc.connect() as cluster,
         ThreadPoolExecutor(12) as threads,
     ):
         till = cluster.proxy("till", Till, timeout=BOUND)
-        yield begin, may_run
+        nodes_of_calls(till, pause=0)
+        picked.clear()
+        for calls in range(1, 13):
+            threads.submit(till.total)
+            wait_until(lambda calls=calls: len(picked) >= calls)
         may_run.set()
-
-
-@pytest.mark.long
-def test_concurrent_calls_go_only_to_the_leader_however_slow(local_cluster, waiting_reads, picked, monkeypatch):
-    monkeypatch.setattr(_policy, "_LEADER_PROBE_TIMEOUT", BOUND)  # for a busy machine
-    begin, may_run = waiting_reads
-    reads = begin()
-    time.sleep(1.5)
-    may_run.set()
-    assert [read.result() for read in reads] == [60] * 12
-    assert picked == [local_cluster.addresses[local_cluster.leader()]] * 12
-
-
-@pytest.mark.faults
-def test_concurrent_calls_leave_a_leader_that_fails_its_early_probe(local_cluster, waiting_reads, monkeypatch):
-    for usual_wait in "PROBE_AFTER", "CONNECT_TIMEOUT":
-        monkeypatch.setattr(_retries, usual_wait, BOUND)
-    begin, may_run = waiting_reads
-    _lone, *concurrent = begin()
-    leader = local_cluster.leader()
-    local_cluster.pause(leader)
-    may_run.set()
-    try:
-        assert [read.result(BOUND / 3) for read in concurrent] == [60] * 11
-    finally:
-        local_cluster.resume(leader)
+    assert len(set(picked)) == 3
 
 
 @pytest.mark.long
