@@ -141,23 +141,33 @@ func TestRenewalHidesNoFailureOfNewConnections(t *testing.T) {
 	}
 }
 
-func TestHangingValidatorIsNoticedInHalfAMinute(t *testing.T) {
+func TestHangingCallbackIsNoticedInHalfAMinute(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		var hangs atomic.Bool
-		b := startRenewalBench(t, time.Hour, false, func(opts *core.DaemonOptions) {
-			opts.ValidateHandshake = func(ctx context.Context, _ any) (any, error) {
-				if hangs.Load() {
-					<-ctx.Done()
+	for name, install := range map[string]func(opts *core.DaemonOptions, wait func()){
+		"validator": func(opts *core.DaemonOptions, wait func()) {
+			opts.ValidateHandshake = func(context.Context, any) (any, error) { wait(); return "hello", nil }
+		},
+		"verifier of TLS": func(opts *core.DaemonOptions, wait func()) {
+			config, _ := opts.TLS.GetConfigForClient(nil)
+			config.VerifyConnection = func(tls.ConnectionState) error { wait(); return nil }
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var hangs atomic.Bool
+				wait := func() {
+					if hangs.Load() {
+						<-t.Context().Done()
+					}
 				}
-				return "hello", nil
-			}
+				b := startRenewalBench(t, time.Hour, false, func(opts *core.DaemonOptions) { install(opts, wait) })
+				b.advance(time.Minute)
+				hangs.Store(true)
+				b.advance(32 * time.Second)
+				if got := b.suspects("g"); got != 3 {
+					t.Errorf("got %d suspects, want 3", got)
+				}
+			})
 		})
-		b.advance(time.Minute)
-		hangs.Store(true)
-		b.advance(32 * time.Second)
-		if got := b.suspects("g"); got != 3 {
-			t.Errorf("got %d suspects, want 3", got)
-		}
-	})
+	}
 }

@@ -39,10 +39,13 @@ func Config(given *tls.Config) *tls.Config {
 }
 
 // IsUnchanged reports whether front, which is from [Config], would still choose the configuration with
-// which tc has done its handshake.  It is false if a callback supplies the certificate.
+// which tc has done its handshake.  It is false if a callback supplies or verifies a certificate.
 func IsUnchanged(front *tls.Config, tc *tls.Conn) bool {
 	paced, isPaced := tc.NetConn().(*pacedConn)
-	if !isPaced || paced.chosen == nil || paced.chosen.GetCertificate != nil {
+	if !isPaced || paced.chosen == nil {
+		return false
+	}
+	if c := paced.chosen; c.GetCertificate != nil || c.VerifyConnection != nil || c.VerifyPeerCertificate != nil {
 		return false
 	}
 	defer func() { _ = recover() }() // The program's callback may need a real client's hello.
