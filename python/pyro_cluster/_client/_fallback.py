@@ -14,7 +14,8 @@ from ._slots import Slots
 
 _TIMEOUTS_TO_FALL_BACK = 8
 _FIRST_HOLD, _LONGEST_HOLD = 5, 80  # in timeouts of a call
-_STALLED_SHARE = 4  # While a method has no replies, the limit is divided by this.
+# While a method has no replies, and for at most this many timeouts after its last ones, the limit is a quarter.
+_STALLED_FOR, _STALLED_SHARE = 2, 4
 
 
 class Fallback:
@@ -31,9 +32,9 @@ class Fallback:
         self.slots.grow_at_once(1, self._count_slots)
         self._surplus = collections.Counter[str]()  # by how many the timeouts of a method outnumber its replies
         self._held_until: dict[str, float] = {}  # by method
-        self._stalled: set[str] = set()  # the methods that have had no reply since their timeouts
+        self._stalled_until: dict[str, float] = {}  # for the methods that have had no reply since their timeouts
         self._hold = _FIRST_HOLD
-        self._timeout = 0.0  # that of the latest call which has timed out
+        self._timeout = 0.0  # the longest of the calls that have caused this fallback
         self._calm_at = self._trial_at = -math.inf
 
     def _is_active(self, now: float) -> bool:
@@ -43,17 +44,19 @@ class Fallback:
         return self._is_active(now) and now < self._held_until.get(call.name, now)
 
     def _count_slots(self) -> int:
-        if not self._is_active(time.monotonic()):
+        now = time.monotonic()
+        if not self._is_active(now):
             return sys.maxsize
         # The servers may still be running the calls that have timed out, and more calls would prolong their backlog.
-        return self._limit() // _STALLED_SHARE if self._stalled else self._limit()
+        is_stalled = any(now < until for until in self._stalled_until.values())
+        return self._limit() // _STALLED_SHARE if is_stalled else self._limit()
 
     def note_wait(self) -> None:
         if self.slots.count_tickets() > self._count_slots():
             self._calm_at = time.monotonic() + self._timeout
 
     def note_reply(self, call: Call) -> None:
-        self._stalled.discard(call.name)
+        self._stalled_until.pop(call.name, None)
         if call.name in self._surplus:
             self._surplus -= collections.Counter([call.name])
 
@@ -62,13 +65,15 @@ class Fallback:
         if self._surplus[call.name] < _TIMEOUTS_TO_FALL_BACK:
             return
         del self._surplus[call.name]
-        now, self._timeout = time.monotonic(), call.deadline - call.started
+        now, timeout = time.monotonic(), call.deadline - call.started
         if not self._is_active(now):
-            self._stalled.clear()
+            self._timeout = timeout
+            self._stalled_until.clear()
             self._held_until.clear()
             is_relapse = self._trial_at <= self._calm_at and now < self._trial_at + _FIRST_HOLD * self._timeout
             self._hold = min(2 * self._hold, _LONGEST_HOLD) if is_relapse else _FIRST_HOLD
-        self._stalled.add(call.name)
+        self._timeout = max(self._timeout, timeout)
+        self._stalled_until[call.name] = now + _STALLED_FOR * timeout
         self._calm_at, self._trial_at = now + self._timeout, now + self._hold * self._timeout
-        self._held_until[call.name] = self._trial_at
+        self._held_until[call.name] = now + self._hold * timeout
         self.slots.resize()

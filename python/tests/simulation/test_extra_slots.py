@@ -193,3 +193,27 @@ def test_exceptions_stop_the_growth_that_overruns_a_backend(play):
         assert 0 < outcomes[ValueError] < 30
 
     play(script)
+
+
+def test_a_method_with_a_short_timeout_does_not_end_the_fallback_of_another(play):
+    def script(group):
+        proxy, hasty = group.proxy(timeout=4), group.proxy(timeout=0.2)
+        assert group.burst(20, lambda: proxy.work(5)) == {pc.OutcomeUnknown: 20}
+        assert group.burst(10, lambda: hasty.other(0.3)) == {pc.OutcomeUnknown: 10}
+        group.sleep(1.5)
+        group.server.seconds = 3
+        assert group.peak(100, timeout=4) <= 64
+
+    play(script, multiplex=True)
+
+
+def test_a_stalled_method_that_is_no_longer_called_frees_the_limit(play):
+    def script(group):
+        proxy = group.proxy(timeout=4)
+        assert group.burst(10, lambda: proxy.work(5), lambda: proxy.other(5)) == {pc.OutcomeUnknown: 20}
+        group.server.seconds, running = 3, []
+        group.scheduler.later(13, lambda: running.append(group.server.running))
+        group.load(proxy.work, rate=20, seconds=14)
+        assert 16 < running[0] <= 64
+
+    play(script, multiplex=True)
