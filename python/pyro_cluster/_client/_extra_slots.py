@@ -48,6 +48,9 @@ class ExtraSlots:
     def count_earned(self) -> int:
         return sum(account.earned for account in self._accounts.values())
 
+    def is_unused(self) -> bool:
+        return not any(each.waiting or each.holders or each.earned or each.owed for each in self._accounts.values())
+
     def is_growing(self, method: str) -> bool:
         account = self._accounts.get(method)
         return account is not None and 0 < account.earned < self._most_for(method)

@@ -45,7 +45,7 @@ class Group:
     plain_slots = PerProcess[Slots | None](lambda _: None)
     """With ``multiplex=True``, ``slots`` are too many for plain connections. Their calls take one of these too."""
     extra_slots = PerProcess[ExtraSlots | None](lambda _: None)
-    """By default they exist once a call that could earn some has waited, so that they cost other programs no time."""
+    """By default they exist only while calls wait for them or have earned some, so other programs pay nothing."""
     fallback = PerProcess[Fallback | None](lambda _: None)
     """It exists with ``multiplex=True``, and the extra slots then add to its slots."""
 
@@ -219,6 +219,8 @@ class Group:
             if self.fallback is not None:
                 self.fallback.slots.release(call)
             self.extra_slots.release(call)
+            if self.fallback is None and self.extra_slots.is_unused():
+                self.extra_slots = None
             call.may_multiplex = self.always_multiplexes
 
     async def wait_for_slot(self, call: Call, slots: Slots) -> None:
