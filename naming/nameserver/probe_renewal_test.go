@@ -13,6 +13,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/authority"
+	"github.com/pyro-cluster/pyro-cluster/internal/client/guard"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testcert"
 )
 
@@ -76,7 +77,9 @@ func startRenewalBench(t *testing.T, life time.Duration, hasCallback bool, chang
 func TestHealthChecksSpareHandshakes(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := startRenewalBench(t, time.Hour, false)
+		b := startRenewalBench(t, time.Hour, false, func(opts *core.DaemonOptions) {
+			opts.ValidateHandshake = guard.New(guard.Options{}).ValidateHandshake // as naming.Serve has it
+		})
 		for range 6 {
 			b.advance(30 * time.Second)
 			if age := time.Since(b.seen.Load().at); age > 30*time.Second {
