@@ -126,15 +126,15 @@ func (l *List) Group(_ context.Context, name string) (failover.Group, error) {
 	return g, nil
 }
 
-// errNoSource is the error of Ask while no node answers the polls.
-var errNoSource = errors.New("no node answers")
+// ErrNoSource is the error of Ask while no node answers the polls.
+var ErrNoSource = errors.New("no node answers")
 
 // Ask calls a method of Pyro.Cluster once, over the connection of the polls.  It is for periodic calls that
 // may fail, which must not compete with the program's other calls for a node's handshakes.
 func (l *List) Ask(ctx context.Context, method string, out any, args ...any) error {
 	source := l.source.Load()
 	if source == nil {
-		return errNoSource
+		return ErrNoSource
 	}
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
