@@ -45,8 +45,8 @@ test-extras: quick-setup ## the quick Go tests of the load tester, the agents, t
 test-race: cc venv ## the Go tests of "make test test-extras" and the quick end-to-end suites, with the race detector
 	$(RACE) scripts/in-memory.sh go test -short $(RACEFLAGS) -p 4 \
 	  $$(go list ./... | grep -vxF "$$(go list $(FAULTS) $(UNRACED) ./internal/e2e/releases ./internal/e2e/simulation)")
-# This leaves out the tools, the examples, what mostly computes, and the two slowest packages.  The suite of agents in FAULTS has the race detector.
-race-core: UNRACED += ./cmd/... ./internal/cli/... ./loadtest/... ./examples/... ./agents/... ./fsm ./core/python/... ./internal/node/monitor/truth ./cluster ./failover
+# This leaves out the tools, the examples, what mostly computes, and the three slowest packages.  The suite of agents in FAULTS has the race detector.
+race-core: UNRACED += ./cmd/... ./internal/cli/... ./loadtest/... ./examples/... ./agents/... ./fsm ./core/python/... ./internal/node/monitor/truth ./cluster ./failover ./internal/node/conductor
 race-core: test-race
 
 # What these test needs Linux, or a Python installation as Unix has it.
