@@ -109,22 +109,17 @@ func (c *Client) isOfStockServer(ctx context.Context) (isStock bool) {
 	return isStock
 }
 
-const (
-	// retryRulesAfter is how long a server's polls of the rules may fail before it tries all nodes.
-	retryRulesAfter = 5 * time.Second
-	// maxReconnecting is how long it leaves that to the list of nodes, while the list has no connection.
-	maxReconnecting = 30 * time.Second
-)
+// retryRulesAfter is how long a server's polls of the rules may fail before it tries all nodes.
+const retryRulesAfter = 5 * time.Second
 
 // ruleSource asks the nodes what they require of callers.  Every server asks each second, so it uses the
 // connection on which the client polls the list of nodes.  If each failure there led to a new connection,
 // a fleet would add its handshakes to the load of slow nodes.
 type ruleSource struct {
-	client   *Client
-	options  failover.Options
-	retryAt  time.Time       // until then only that connection is used
-	released time.Time       // when it last returned to that connection
-	anyNode  *failover.Proxy // nil while that connection works
+	client  *Client
+	options failover.Options
+	retryAt time.Time       // until then only that connection is used
+	anyNode *failover.Proxy // nil while that connection works
 }
 
 func (s *ruleSource) callRules(ctx context.Context, object string, members []string) (answer guard.Answer, err error) {
@@ -135,8 +130,9 @@ func (s *ruleSource) callRules(ctx context.Context, object string, members []str
 		return answer, nil
 	}
 	isPoll := object == ""
-	if errors.Is(err, nodelist.ErrNoSource) && s.anyNode == nil && time.Since(s.released) < maxReconnecting {
-		s.retryAt = time.Now().Add(retryRulesAfter) // The list is trying all nodes already.
+	hasStarted := !s.retryAt.IsZero() && s.anyNode == nil
+	if hasStarted && errors.Is(err, nodelist.ErrReconnecting) {
+		s.release() // The list is trying all nodes already.
 	}
 	if isPoll && time.Now().Before(s.retryAt) {
 		return answer, err
@@ -154,8 +150,7 @@ func (s *ruleSource) callRules(ctx context.Context, object string, members []str
 
 // release returns to the connection of the polls for a while.
 func (s *ruleSource) release() {
-	s.released = time.Now()
-	s.retryAt = s.released.Add(retryRulesAfter)
+	s.retryAt = time.Now().Add(retryRulesAfter)
 	if s.anyNode != nil {
 		s.anyNode.Close()
 		s.anyNode = nil

@@ -49,7 +49,9 @@ type List struct {
 	start   sync.Once
 	unused  *time.Timer // starts the polling if the list has not been used
 	polling sync.WaitGroup
-	soon    chan struct{} // size 1; asks for an early poll
+
+	isResting atomic.Bool   // the next poll is more than pollPeriod after the last
+	soon      chan struct{} // size 1; asks for an early poll
 
 	source atomic.Pointer[core.Proxy] // the node that answered last, or nil
 
@@ -126,15 +128,21 @@ func (l *List) Group(_ context.Context, name string) (failover.Group, error) {
 	return g, nil
 }
 
-// ErrNoSource is the error of Ask while no node answers the polls.
-var ErrNoSource = errors.New("no node answers")
+// The errors of Ask while no node answers the polls.  With ErrReconnecting, the list is trying all nodes, or
+// will do so within pollPeriod.
+var (
+	ErrReconnecting = errors.New("no node answers")
+	errResting      = errors.New("no node has answered lately")
+)
 
 // Ask calls a method of Pyro.Cluster once, over the connection of the polls.  It is for periodic calls that
 // may fail, which must not compete with the program's other calls for a node's handshakes.
 func (l *List) Ask(ctx context.Context, method string, out any, args ...any) error {
 	source := l.source.Load()
-	if source == nil {
-		return ErrNoSource
+	if source == nil && l.isResting.Load() {
+		return errResting
+	} else if source == nil {
+		return ErrReconnecting
 	}
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
@@ -161,6 +169,7 @@ func (l *List) follow() {
 		case <-l.soon: // the poll below satisfies a pending Refresh
 		default:
 		}
+		l.isResting.Store(false)
 		l.reconnectIfRenewed()
 		nodes, err := l.poll()
 		if err == nil {
@@ -174,6 +183,7 @@ func (l *List) follow() {
 			// The nodes may be overloaded, and their list is the least urgent thing that they serve.
 			pause += rand.N(2 * pollPeriod)
 		}
+		l.isResting.Store(pause > time.Second)
 		select {
 		case <-l.soon:
 		case <-time.After(pollPeriod - time.Second):
