@@ -221,7 +221,7 @@ class Group:
             self.extra_slots.release(call)
             if self.fallback is None and self.extra_slots.is_unused():
                 self.extra_slots = None
-            call.may_multiplex = self.always_multiplexes
+        call.may_multiplex = self.always_multiplexes
 
     async def wait_for_slot(self, call: Call, slots: Slots) -> None:
         """Wait until a call that has joined the queue has a slot. Raise if it would start too late."""

@@ -195,11 +195,12 @@ def test_exceptions_stop_the_growth_that_overruns_a_backend(play):
     play(script)
 
 
-def test_a_method_with_a_short_timeout_does_not_end_the_fallback_of_another(play):
+@pytest.mark.parametrize("method", ["other", "work"])
+def test_calls_with_a_short_timeout_do_not_end_the_fallback(play, method):
     def script(group):
         proxy, hasty = group.proxy(timeout=4), group.proxy(timeout=0.2)
         assert group.burst(20, lambda: proxy.work(5)) == {pc.OutcomeUnknown: 20}
-        assert group.burst(10, lambda: hasty.other(0.3)) == {pc.OutcomeUnknown: 10}
+        assert group.burst(10, lambda: getattr(hasty, method)(0.3)) == {pc.OutcomeUnknown: 10}
         group.sleep(1.5)
         group.server.seconds = 3
         assert group.peak(100, timeout=4) <= 64
