@@ -130,9 +130,10 @@ func (s *ruleSource) callRules(ctx context.Context, object string, members []str
 		return answer, nil
 	}
 	isPoll := object == ""
-	hasStarted := !s.retryAt.IsZero() && s.anyNode == nil
-	if hasStarted && errors.Is(err, nodelist.ErrReconnecting) {
-		s.release() // The list is trying all nodes already.
+	// The first fetch cannot wait for the list, and keeps its own proxy until the list has a connection.
+	reliesOnList := !s.retryAt.IsZero() && s.anyNode == nil
+	if reliesOnList && errors.Is(err, nodelist.ErrReconnecting) {
+		s.retryAt = time.Now().Add(retryRulesAfter) // The list is trying all nodes already.
 	}
 	if isPoll && time.Now().Before(s.retryAt) {
 		return answer, err

@@ -28,6 +28,7 @@ const (
 	clusterID = "Pyro.Cluster"
 
 	pollPeriod = 5 * time.Second
+	minPause   = time.Second // between two polls, even after a Refresh
 	// firstPause precedes the first poll.  A program that makes one call thus never polls.
 	firstPause = 250 * time.Millisecond
 	askTimeout = 2 * time.Second
@@ -49,11 +50,10 @@ type List struct {
 	start   sync.Once
 	unused  *time.Timer // starts the polling if the list has not been used
 	polling sync.WaitGroup
+	soon    chan struct{} // size 1; asks for an early poll
 
-	isResting atomic.Bool   // the next poll is more than pollPeriod after the last
-	soon      chan struct{} // size 1; asks for an early poll
-
-	source atomic.Pointer[core.Proxy] // the node that answered last, or nil
+	source       atomic.Pointer[core.Proxy] // the node that answered last, or nil
+	isBackingOff atomic.Bool                // the pause before the next poll is longer than usual
 
 	// Only the polling goroutine uses these.
 	certificate []byte // the client's certificate chain at the last poll, or nil
@@ -128,20 +128,21 @@ func (l *List) Group(_ context.Context, name string) (failover.Group, error) {
 	return g, nil
 }
 
-// The errors of Ask while no node answers the polls.  With ErrReconnecting, the list is trying all nodes, or
-// will do so within pollPeriod.
-var (
-	ErrReconnecting = errors.New("no node answers")
-	errResting      = errors.New("no node has answered lately")
-)
+// ErrReconnecting is the error of [List.Ask] while the list has no connection, and is trying all nodes or
+// will do so within five seconds.
+var ErrReconnecting = errors.New("no node answers")
+
+// errBackingOff replaces ErrReconnecting while the list waits longer than that.
+var errBackingOff = errors.New("no node has answered lately")
 
 // Ask calls a method of Pyro.Cluster once, over the connection of the polls.  It is for periodic calls that
 // may fail, which must not compete with the program's other calls for a node's handshakes.
 func (l *List) Ask(ctx context.Context, method string, out any, args ...any) error {
 	source := l.source.Load()
-	if source == nil && l.isResting.Load() {
-		return errResting
-	} else if source == nil {
+	if source == nil {
+		if l.isBackingOff.Load() {
+			return errBackingOff
+		}
 		return ErrReconnecting
 	}
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
@@ -169,13 +170,13 @@ func (l *List) follow() {
 		case <-l.soon: // the poll below satisfies a pending Refresh
 		default:
 		}
-		l.isResting.Store(false)
+		l.isBackingOff.Store(false)
 		l.reconnectIfRenewed()
 		nodes, err := l.poll()
 		if err == nil {
 			l.learn(nodes)
 		}
-		pause = time.Second
+		pause = minPause
 		if code, _ := errcode.OfRefusal(err); code == errcode.UnknownObject || errors.Is(err, core.ErrNotAdmitted) {
 			pause = retryPeriod
 		}
@@ -183,10 +184,10 @@ func (l *List) follow() {
 			// The nodes may be overloaded, and their list is the least urgent thing that they serve.
 			pause += rand.N(2 * pollPeriod)
 		}
-		l.isResting.Store(pause > time.Second)
+		l.isBackingOff.Store(pause > minPause)
 		select {
 		case <-l.soon:
-		case <-time.After(pollPeriod - time.Second):
+		case <-time.After(pollPeriod - minPause):
 		case <-l.life.Done():
 		}
 	}

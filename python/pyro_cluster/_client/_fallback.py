@@ -73,7 +73,12 @@ class Fallback:
             is_relapse = self._trial_at <= self._calm_at and now < self._trial_at + _FIRST_HOLD * self._timeout
             self._hold = min(2 * self._hold, _LONGEST_HOLD) if is_relapse else _FIRST_HOLD
         self._timeout = max(self._timeout, timeout)
-        self._stalled_until[call.name] = max(now + _STALLED_FOR * timeout, self._stalled_until.get(call.name, now))
+        _extend(self._stalled_until, call.name, now + _STALLED_FOR * timeout)
         self._calm_at, self._trial_at = now + self._timeout, now + self._hold * self._timeout
-        self._held_until[call.name] = max(now + self._hold * timeout, self._held_until.get(call.name, now))
+        _extend(self._held_until, call.name, now + self._hold * timeout)
         self.slots.resize()
+
+
+def _extend(ends: dict[str, float], method: str, end: float) -> None:
+    """Set an end unless the method has a later one, since its calls may have different timeouts."""
+    ends[method] = max(end, ends.get(method, end))
