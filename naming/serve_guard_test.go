@@ -12,7 +12,7 @@ import (
 )
 
 // When all nodes restart, a fleet's polls of the rules must not add handshakes to those of its other connections.
-// But the list pauses after timeouts, and the rules must not wait for that.
+// But the rules must not wait for a list whose attempts time out.
 func TestPollsOfTheRulesTryAllNodesOnlyIfTheListDoesNot(t *testing.T) {
 	t.Parallel()
 	for _, isSilent := range []bool{false, true} {
@@ -24,16 +24,22 @@ func TestPollsOfTheRulesTryAllNodesOnlyIfTheListDoesNot(t *testing.T) {
 				}
 				return nil, syscall.ECONNREFUSED
 			}
-			c, err := NewClient([]string{"10.0.0.1"}, ClientOptions{Proxy: core.ProxyOptions{Dial: dial}})
+			c, err := NewClient([]string{"10.0.0.1", "10.0.0.2", "10.0.0.3"}, ClientOptions{Proxy: core.ProxyOptions{Dial: dial}})
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer c.Close()
 			rules := &ruleSource{client: c, options: c.opts.periodicOptions()}
+			c.nodes.Refresh()
+			time.Sleep(3 * time.Second) // With silent nodes, the list's first attempt has timed out by now.
 			rules.release()
 			defer rules.release()
 			hasTried := false
-			for range 120 {
+			seconds := 120
+			if isSilent {
+				seconds = int(retryRulesAfter.Seconds()) + 1
+			}
+			for range seconds {
 				time.Sleep(time.Second)
 				began := time.Now()
 				rules.callRules(t.Context(), "", nil)

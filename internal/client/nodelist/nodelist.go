@@ -52,8 +52,8 @@ type List struct {
 	polling sync.WaitGroup
 	soon    chan struct{} // size 1; asks for an early poll
 
-	source       atomic.Pointer[core.Proxy] // the node that answered last, or nil
-	isBackingOff atomic.Bool                // the pause before the next poll is longer than usual
+	source atomic.Pointer[core.Proxy] // the node that answered last, or nil
+	isSlow atomic.Bool                // since the last answer, an attempt has timed out or the list has waited for retryPeriod
 
 	// Only the polling goroutine uses these.
 	certificate []byte // the client's certificate chain at the last poll, or nil
@@ -128,20 +128,20 @@ func (l *List) Group(_ context.Context, name string) (failover.Group, error) {
 	return g, nil
 }
 
-// ErrReconnecting is the error of [List.Ask] while the list has no connection, and is trying all nodes or
-// will do so within five seconds.
+// ErrReconnecting is the error of [List.Ask] while the list has no connection, and its attempts fail
+// at once.  It tries all nodes again within five seconds.
 var ErrReconnecting = errors.New("no node answers")
 
-// errBackingOff replaces ErrReconnecting while the list waits longer than that.
-var errBackingOff = errors.New("no node has answered lately")
+// errSlow replaces ErrReconnecting while the list may take longer than that.
+var errSlow = errors.New("no node has answered lately")
 
 // Ask calls a method of Pyro.Cluster once, over the connection of the polls.  It is for periodic calls that
 // may fail, which must not compete with the program's other calls for a node's handshakes.
 func (l *List) Ask(ctx context.Context, method string, out any, args ...any) error {
 	source := l.source.Load()
 	if source == nil {
-		if l.isBackingOff.Load() {
-			return errBackingOff
+		if l.isSlow.Load() {
+			return errSlow
 		}
 		return ErrReconnecting
 	}
@@ -170,21 +170,21 @@ func (l *List) follow() {
 		case <-l.soon: // the poll below satisfies a pending Refresh
 		default:
 		}
-		l.isBackingOff.Store(false)
 		l.reconnectIfRenewed()
 		nodes, err := l.poll()
 		if err == nil {
+			l.isSlow.Store(false)
 			l.learn(nodes)
 		}
 		pause = minPause
 		if code, _ := errcode.OfRefusal(err); code == errcode.UnknownObject || errors.Is(err, core.ErrNotAdmitted) {
 			pause = retryPeriod
+			l.isSlow.Store(true)
 		}
 		if errors.Is(err, context.DeadlineExceeded) {
 			// The nodes may be overloaded, and their list is the least urgent thing that they serve.
 			pause += rand.N(2 * pollPeriod)
 		}
-		l.isBackingOff.Store(pause > minPause)
 		select {
 		case <-l.soon:
 		case <-time.After(pollPeriod - minPause):
@@ -197,7 +197,7 @@ func (l *List) follow() {
 func (l *List) poll() (nodes []node, err error) {
 	source := l.source.Load()
 	if source != nil {
-		nodes, err = ask(l.life, source, askTimeout)
+		nodes, err = l.askOne(source)
 		if err == nil {
 			return nodes, nil
 		}
@@ -206,7 +206,7 @@ func (l *List) poll() (nodes []node, err error) {
 	uris := l.URIs(clusterID)
 	for _, i := range rand.Perm(len(uris)) {
 		source = core.NewProxy(uris[i], l.opts)
-		nodes, err = ask(l.life, source, askTimeout)
+		nodes, err = l.askOne(source)
 		if err == nil {
 			l.source.Store(source)
 			return nodes, nil
@@ -214,6 +214,15 @@ func (l *List) poll() (nodes []node, err error) {
 		source.Close()
 	}
 	return nil, err
+}
+
+// askOne asks one node, and notes a timeout.
+func (l *List) askOne(source *core.Proxy) ([]node, error) {
+	nodes, err := ask(l.life, source, askTimeout)
+	if errors.Is(err, context.DeadlineExceeded) {
+		l.isSlow.Store(true)
+	}
+	return nodes, err
 }
 
 // reconnectIfRenewed makes the next poll use a new connection if the client has another certificate.  The
