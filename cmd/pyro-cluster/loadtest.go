@@ -186,7 +186,8 @@ func (f *runFlags) add(flags *pflag.FlagSet) {
 func (f *runFlags) addShared(flags *pflag.FlagSet) {
 	flags.StringVar(&f.scenario, "scenario", "", "YAML `file` with settings")
 	flags.StringVar(&f.Name, "name", "", "name of the run in the report")
-	flags.StringVar(&f.Call, "call", "", "call `'OBJECT METHOD [ARG...]'` instead of a test server; ARG may contain {{counter}}, {{uuid}}, {{random:N}}, {{line:FILE}}")
+	flags.Var(&singleValue{text: &f.Call, remedy: "to mix several calls, write a script with a task for each"}, "call",
+		"call `'OBJECT METHOD [ARG...]'` instead of a test server; ARG may contain {{counter}}, {{uuid}}, {{random:N}}, {{line:FILE}}")
 	flags.BoolVar(&f.allText, "string", false, "send all arguments of --call as strings")
 	flags.StringVar(&f.Spawn, "spawn", "", "processes to start, as `NAME=COUNT,...`.  These can be nodes (nodes=3), your own programs (bank=3,worker=2), test servers in Go (replicas=3) or stock Pyro5 (python=1), or a replicated counter (replicated=3, replicated-python=3)")
 	flags.StringArrayVar(&f.Commands, "command", nil, "`NAME=COMMAND`: the shell command of a program named in --spawn; may be repeated")
@@ -194,7 +195,8 @@ func (f *runFlags) addShared(flags *pflag.FlagSet) {
 	flags.StringArrayVar(&f.Ready, "ready", nil, "`NAME=URL`: an http, https or tcp URL that responds once the program is ready, for programs whose readiness the nodes cannot see; may be repeated")
 	flags.DurationVar(&f.ReadyTimeout, "ready-timeout", 0, "how long to wait for a spawned program to become ready, each time it starts (default 1m)")
 	flags.BoolVar(&f.Replicated, "replicated", false, "TARGET is the test counter that \"loadtest serve --replicated\" serves, which records the calls in its state")
-	flags.StringVar(&f.Work, "work", f.Work, "`workload`: add, echo:SIZE, oneway, read, publish[:SIZE], lookup, register, or a mix")
+	flags.Var(&singleValue{text: &f.Work, remedy: "write a mix as one value, such as add=3,echo:1KiB=1"}, "work",
+		"`workload`: add, echo:SIZE, oneway, read, publish[:SIZE], lookup, register, or a mix")
 	flags.StringSliceVar(&f.Client, "client", nil, "client `libraries` that take turns making the calls: go, python-threads, python-asyncio (default: go)")
 	flags.IntVar(&f.Callers, "callers", f.Callers, "maximum number of calls or tasks in flight")
 	flags.IntVar(&f.Processes, "processes", 0, "`number` of Python processes that run the tasks of a script (default 1)")
@@ -216,13 +218,12 @@ func (f *runFlags) addShared(flags *pflag.FlagSet) {
 	flags.DurationVar(&f.FaultTimeout, "fault-timeout", f.FaultTimeout, "timeout for each --fault-exec command; a value above 30s also extends the time that a spawned program has to exit after SIGTERM")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "print what the faults would do to an external target, and exit")
 	flags.DurationVar(&f.Settle, "settle", f.Settle, "how long the phase of a fault or spike continues after the fault or spike has ended")
-	flags.StringVar(&f.SLO, "slo", "", "`conditions` that the run must meet, such as p99<5ms,errors<0.01%,twice=0,lost=0")
+	flags.Var(conditionsValue{&f.SLO}, "slo", "`conditions` that the run must meet, such as p99<5ms,errors<0.01%,twice=0,lost=0; may be repeated")
 	flags.StringVar(&f.Python, "python", f.Python, "Python `program` (interpreter) that runs scripts, test servers and clients; install Pyro5 and pyro_cluster in it (stock test servers need only Pyro5)")
 	flags.StringVar(&f.Logs, "logs", "", "`directory` in which to save the output of the script and of spawned processes")
 	flags.StringVar(&f.json, "json", "", "write the report as JSON to this `file`")
 	flags.StringVar(&f.html, "html", "", "write an HTML report with plots to this `file`")
 	flags.StringVar(&f.junit, "junit", "", "write the verdicts as JUnit test cases to this `file`")
-	recordSingleFlags(flags)
 }
 
 func (f *runFlags) run(e *env.Env, cmd *cobra.Command, args []string) error {
@@ -319,7 +320,6 @@ func dryRun(e *env.Env, cmd *cobra.Command, cfg *loadtest.Config) error {
 
 // config merges the scenario and the flags, and checks the result.
 func (f *runFlags) config(e *env.Env, cmd *cobra.Command, args []string) (*loadtest.Config, error) {
-	warnOfRepeatedFlags(cmd.ErrOrStderr(), cmd.Flags())
 	f.NS, f.Timeout = e.Nodes, e.Timeout
 	s := f.Settings
 	if f.scenario != "" {
@@ -361,7 +361,6 @@ func (f *runFlags) config(e *env.Env, cmd *cobra.Command, args []string) (*loadt
 	}
 	cfg.Command = append([]string{"pyro-cluster"}, os.Args[1:]...)
 	cfg.Version = programVersion()
-	cfg.DroppedSLO = droppedConditions(cmd.Flags())
 	return cfg, nil
 }
 

@@ -88,20 +88,21 @@ func TestLoadtestCallWithEachClient(t *testing.T) {
 	}
 }
 
-func TestLoadtestWarnsOfRepeatedFlags(t *testing.T) {
+func TestLoadtestRepeatedFlags(t *testing.T) {
 	t.Parallel()
-	r := cli(t, "loadtest", "run", "--callers", "0", // which refuses the run
-		"--call", "PYRONAME:bank open ann", "--call", "PYRONAME:bank close ann", "--call", "PYRONAME:bank balance ann",
-		"--slo", "errors=0", "--slo", "p99<1s")
-	for _, want := range []string{
-		`only the last --call counts; ignored: "PYRONAME:bank open ann", "PYRONAME:bank close ann"` + "\n",
-		`only the last --slo counts; ignored: "errors=0"` + "\n",
+	for _, test := range []struct {
+		flags, want []string
+	}{
+		{[]string{"--call", "PYRONAME:bank open ann", "--call", "PYRONAME:bank close ann"}, []string{"--call", "given twice", "a script"}},
+		{[]string{"PYRONAME:bank", "--work", "add", "--work", "echo:1KiB"}, []string{"--work", "given twice", "a mix"}},
+		// Each of the conditions is refused, so each has arrived.
+		{[]string{"PYRONAME:bank", "--slo", "recovery<1s", "--slo", "", "--slo", "delivery-max<1s"}, []string{"has recovery<1s", "has delivery-max<1s"}},
 	} {
-		if !strings.Contains(r.stderr, want) {
-			t.Errorf("got %q, want %q", r.stderr, want)
+		r := cli(t, append([]string{"loadtest", "run", "--ns", "127.0.0.1:1"}, test.flags...)...)
+		for _, want := range test.want {
+			if r.code != env.ExitUsage || !strings.Contains(r.stderr, want) {
+				t.Errorf("%q: exit %d, %q; want a refusal with %q", test.flags, r.code, r.stderr, want)
+			}
 		}
-	}
-	if r := cli(t, "loadtest", "run", "--callers", "0", "--call", "PYRONAME:bank open ann"); strings.Contains(r.stderr, "ignored") {
-		t.Errorf("a single --call: got %q", r.stderr)
 	}
 }

@@ -127,14 +127,11 @@ def test_the_verdict_says_what_it_has_not_proved(tester):
             yield
     """
     junit = tester.directory / "junit.xml"
-    done = tester.run(script, *BRIEF, "--slo", "p99<1ns,errors=0", "--slo", "errors=0", "--junit", str(junit))
+    done = tester.run(script, *BRIEF, "--slo", "p99<1m", "--slo", "errors=0", "--junit", str(junit))
     assert done.returncode == 0, done.stderr
-    assert done.report["dropped_slo"] == ["p99<1ns"]
     assert done.report["warnings"][0].startswith("buy never returned normally")
     cases = {case.get("name"): case for case in ElementTree.parse(junit).iter("testcase")}
-    assert list(cases) == ["SLO errors=0", "SLO p99<1ns", "check books_balance", "asserts of buy", "result"]
-    assert cases["SLO p99<1ns"].find("skipped") is not None
-    assert "NOT JUDGED, since only the last --slo counts: p99<1ns" in cases["result"].findtext("system-out")
+    assert list(cases) == ["SLO p99<1m", "SLO errors=0", "check books_balance", "asserts of buy", "result"]
 
 
 def test_a_wrong_answer_fails_the_run_and_its_seed_repeats_it(tester):
