@@ -66,6 +66,9 @@ func (c *Config) checkClients() error {
 // startClients starts the clients of --client, and returns a caller that uses them in turn.
 func (r *run) startClients(ctx context.Context, nodes []string) (caller, error) {
 	c := r.cfg
+	if err := r.target.spareStockServers(ctx); err != nil {
+		return nil, err
+	}
 	if !c.pythonClients() {
 		return r.target.object, nil
 	}

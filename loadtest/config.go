@@ -37,6 +37,10 @@ type Config struct {
 	exec     commands // the commands of --fault-exec
 	slo      report.SLO
 
+	hasDefaultCallers bool   // Callers follows from the rate
+	loadIdentity      string // empty without --secure
+	rules             rules  // empty without --acl-file
+
 	proxied bool // use the fault-injecting proxy even without network faults
 	trial   int  // the number of earlier trials of a capacity search
 }

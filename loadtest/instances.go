@@ -44,9 +44,9 @@ type launch struct {
 	evaluated   chan struct{} // closed when the process is gone and any failure is recorded
 }
 
-// programEnv returns the variables that lead a program to the spawned nodes.  The empty ones override
-// the user's settings for another cluster, so they must come after the inherited variables.
-func (w *testbed) programEnv() []string {
+// programEnv returns the variables that lead a program to the spawned nodes, under an identity.  The empty
+// ones override the user's settings for another cluster, so they must come after the inherited variables.
+func (w *testbed) programEnv(identity string) []string {
 	addresses := w.nodes.Addresses()
 	// A stock Pyro5 program must use the advertised address too, or network faults would miss it.
 	host, port, _ := net.SplitHostPort(addresses[0])
@@ -60,7 +60,7 @@ func (w *testbed) programEnv() []string {
 			env = append(env, name+"=")
 		}
 	}
-	return env
+	return append(env, w.pki.env(identity)...)
 }
 
 // startPrograms starts the programs in the order of --spawn.  Each is ready before the next one
@@ -91,7 +91,7 @@ func (w *testbed) startPrograms(ctx context.Context) error {
 
 // launch starts a copy, and does not wait until it serves.
 func (w *testbed) launch(ctx context.Context, c *programCopy) error {
-	if url := c.readyURL(); url != "" && askURL(ctx, url) == nil {
+	if url := c.readyURL(); url != "" && w.askURL(ctx, url) == nil {
 		return fmt.Errorf("%s answers although %s has not been started: stop what serves there, or choose another port in --command and --ready", url, c.name)
 	}
 	log, err := os.OpenFile(c.logPath, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
@@ -108,7 +108,7 @@ func (w *testbed) launch(ctx context.Context, c *programCopy) error {
 	cmd := spawn.Shell(context.WithoutCancel(ctx), forCopy(command, c.number))
 	cmd.Stdout, cmd.Stderr = log, log
 	// Python buffers output to a file, so a killed process would lose its last lines.
-	cmd.Env = slices.Concat(os.Environ(), w.programEnv(), []string{"PYTHONUNBUFFERED=1"})
+	cmd.Env = slices.Concat(os.Environ(), w.programEnv(c.program.identity), []string{"PYTHONUNBUFFERED=1"})
 	l := &launch{at: time.Now(), stopTimeout: max(minStopTimeout, w.cfg.FaultTimeout), evaluated: make(chan struct{})}
 	if l.Tree, err = proctree.Start(cmd, l.stopTimeout); err != nil {
 		return errors.Join(fmt.Errorf("start %s: %w", c.name, err), log.Close())

@@ -186,7 +186,7 @@ func TestProgramIsReadyByURL(t *testing.T) {
 		s.Call, s.Spawn, s.Ready = "PYRONAME:bank pid", "nodes=1,web=1", []string{"web=" + url}
 		s.Commands = []string{fmt.Sprintf("web=%s -m http.server -b 127.0.0.1 -d %s %d", e2e.Python(t), t.TempDir(), port)}
 	}))
-	if err := askURL(t.Context(), url); err != nil {
+	if err := new(prober).askURL(t.Context(), url); err != nil {
 		t.Errorf("the program is ready, but: %v", err)
 	}
 	if err := w.launch(t.Context(), w.copies[0]); err == nil || !strings.Contains(err.Error(), "has not been started") {

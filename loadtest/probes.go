@@ -2,6 +2,7 @@ package loadtest
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -18,26 +19,34 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/servedcall"
 )
 
+// prober asks spawned processes whether they serve.  The zero value does so without TLS.
+type prober struct {
+	proxy core.ProxyOptions // for the run's own requests to nodes and servers
+	https *tls.Config       // for the URLs of --ready
+}
+
 // answering returns the ready or excused members that answer now.  The nodes still list a killed member
 // until its lease runs out.
-func answering(ctx context.Context, members []failover.Member, excused []python.URI) []python.URI {
+func (p prober) answering(ctx context.Context, members []failover.Member, excused []python.URI) []python.URI {
 	return selectMembers(ctx, members, func(ctx context.Context, m failover.Member) bool {
-		return (m.Alive || slices.Contains(excused, m.URI)) && answers(ctx, m.URI)
+		return (m.Alive || slices.Contains(excused, m.URI)) && p.answers(ctx, m.URI)
 	})
 }
 
 // stillAnswering probes servers again, and returns those that answer.
-func stillAnswering(ctx context.Context, servers []python.URI) []python.URI {
+func (p prober) stillAnswering(ctx context.Context, servers []python.URI) []python.URI {
 	members := make([]failover.Member, len(servers))
 	for i, server := range servers {
 		members[i] = failover.Member{URI: server, Alive: true}
 	}
-	return answering(ctx, members, nil)
+	return p.answering(ctx, members, nil)
 }
 
 // answers reports whether a server answers a handshake, if only with a refusal.
-func answers(ctx context.Context, uri python.URI) bool {
-	proxy := core.NewProxy(uri, core.ProxyOptions{ConnectAnnotations: core.Annotations{servedcall.ProbeAnnotation: {}}})
+func (p prober) answers(ctx context.Context, uri python.URI) bool {
+	opts := p.proxy
+	opts.ConnectAnnotations = core.Annotations{servedcall.ProbeAnnotation: {}}
+	proxy := core.NewProxy(uri, opts)
 	defer proxy.Close()
 	_, err := proxy.Metadata(ctx)
 	_, refused := errors.AsType[*python.Exception](err)
@@ -46,12 +55,12 @@ func answers(ctx context.Context, uri python.URI) bool {
 
 // existing returns the members whose processes exist, even if they are paused.  Unlike listening it sends a
 // handshake, since a stock server of the type multiplex serves nobody while it waits for one.
-func existing(ctx context.Context, members []failover.Member) []python.URI {
+func (p prober) existing(ctx context.Context, members []failover.Member) []python.URI {
 	return selectMembers(ctx, members, func(ctx context.Context, m failover.Member) bool {
 		silentFrom := time.Now().Add(closeTimeout)
 		ctx, cancel := context.WithDeadline(ctx, silentFrom)
 		defer cancel()
-		return answers(ctx, m.URI) || !time.Now().Before(silentFrom)
+		return p.answers(ctx, m.URI) || !time.Now().Before(silentFrom)
 	})
 }
 
@@ -105,7 +114,7 @@ const tcpPrefix = "tcp://"
 
 // askURL returns nil if a GET succeeds, or for tcp:// a connection.  A redirect counts as success, as
 // in a probe of Kubernetes.
-func askURL(ctx context.Context, url string) error {
+func (p prober) askURL(ctx context.Context, url string) error {
 	address, isTCP := strings.CutPrefix(url, tcpPrefix)
 	if isTCP {
 		return askPort(ctx, strings.TrimSuffix(address, "/"))
@@ -116,7 +125,7 @@ func askURL(ctx context.Context, url string) error {
 	if err != nil {
 		return err
 	}
-	response, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(request)
+	response, err := (&http.Transport{DisableKeepAlives: true, TLSClientConfig: p.https}).RoundTrip(request)
 	if err != nil {
 		return fmt.Errorf("%s: %w", url, err)
 	}

@@ -14,11 +14,12 @@ import (
 
 // program is a program of the user that --spawn starts.
 type program struct {
-	name    string
-	copies  int
-	command string // a shell command
-	next    string // the command that a rollout deploys; empty if that is the same
-	ready   string // URL of the readiness probe; empty to ask the nodes
+	name     string
+	copies   int
+	command  string // a shell command
+	next     string // the command that a rollout deploys; empty if that is the same
+	identity string // the name in its certificate; empty without --secure
+	ready    string // URL of the readiness probe; empty to ask the nodes
 }
 
 // copyPlaceholder stands for the number of a copy in a command and in a URL.

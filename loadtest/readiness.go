@@ -102,14 +102,14 @@ func (w *testbed) awaitReady(ctx context.Context, p *program, check func() (susp
 func (w *testbed) checkCopies(ctx context.Context, p *program, copies []*programCopy, others []python.URI) (*programCopy, error) {
 	if p.ready != "" || len(copies) == 0 {
 		for _, c := range copies {
-			if err := askURL(ctx, c.readyURL()); err != nil {
+			if err := w.askURL(ctx, c.readyURL()); err != nil {
 				return c, fmt.Errorf("waited for the URL of --ready: %w", err)
 			}
 		}
 		return nil, nil
 	}
 	service, err := w.service(ctx, p.name)
-	servers := answering(ctx, service.members, others)
+	servers := w.answering(ctx, service.members, others)
 	idle := w.copiesWithoutLiveServer(ctx, copies, servers, others)
 	if len(idle) == 0 {
 		return nil, nil
@@ -145,7 +145,7 @@ func (w *testbed) copiesWithoutLiveServer(ctx context.Context, copies []*program
 		if idle := w.copiesWithoutServer(ctx, copies, servers, others); len(idle) > 0 {
 			return idle
 		}
-		live := stillAnswering(ctx, servers)
+		live := w.stillAnswering(ctx, servers)
 		if len(live) == len(servers) {
 			return nil
 		}
@@ -213,7 +213,7 @@ func (w *testbed) listeningServers(ctx context.Context, p *program) []python.URI
 	var uris []python.URI
 	_ = poll(ctx, func(ctx context.Context) error {
 		s, err := w.service(ctx, p.name)
-		uris = existing(ctx, s.members)
+		uris = w.existing(ctx, s.members)
 		return err
 	})
 	return uris
@@ -233,7 +233,7 @@ func (w *testbed) workers(ctx context.Context, group string) []time.Time {
 			continue
 		}
 		wg.Go(func() {
-			proxy := core.NewProxy(uri, core.ProxyOptions{})
+			proxy := core.NewProxy(uri, w.proxy)
 			defer proxy.Close()
 			var joined []int64
 			_ = proxy.Call(ctx, "subscribers_since", &joined, group) // a node that does not answer has no workers

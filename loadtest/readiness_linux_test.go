@@ -115,7 +115,7 @@ func TestKilledServerDoesNotMakeAHangingCopyReady(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	servers := answering(t.Context(), service.members, nil)
+	servers := h.answering(t.Context(), service.members, nil)
 	restart := h.inject(t, fault.Kill, "shop2")
 	if idle := h.copiesWithoutLiveServer(t.Context(), h.copies[:1], servers, nil); len(idle) != 1 {
 		t.Errorf("shop1 counts as ready, with the servers %v", servers)

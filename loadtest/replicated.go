@@ -3,6 +3,7 @@ package loadtest
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -18,6 +19,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/deadline"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/conductor"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/counter"
+	"github.com/pyro-cluster/pyro-cluster/naming"
 	"github.com/pyro-cluster/pyro-cluster/replica"
 )
 
@@ -28,6 +30,9 @@ type CounterOptions struct {
 	Advertise    string   // host:port for clients, if it differs from the listening address
 	Primary      bool     // see [replica.Options]
 	PaddingBytes int      // bytes added to the state
+
+	TLS   *tls.Config       // server configuration; nil means plain TCP
+	Names core.ProxyOptions // options for the connections to the nodes
 }
 
 // ServeCounter serves a Go replica of the counter that "--spawn replicated=3" calls, until ctx
@@ -38,7 +43,8 @@ func ServeCounter(ctx context.Context, opts CounterOptions, ready func(python.UR
 		Primary: opts.Primary,
 		Nodes:   opts.Nodes,
 		Address: net.JoinHostPort("127.0.0.1", strconv.Itoa(opts.Port)),
-		Daemon:  core.DaemonOptions{Advertise: opts.Advertise},
+		Daemon:  core.DaemonOptions{Advertise: opts.Advertise, TLS: opts.TLS},
+		Client:  naming.ClientOptions{Proxy: opts.Names},
 		Ready:   func(uris map[string]python.URI) { ready(uris[spawnedGroup]) },
 	})
 }
@@ -112,7 +118,7 @@ func (w *testbed) replicate(ctx context.Context) error {
 // askReplicator calls a method of the replicator on any node.  The method must return the status of
 // an object.
 func (w *testbed) askReplicator(ctx context.Context, method string, args ...any) (*conductor.Status, error) {
-	return callReplicator(ctx, w.nodes.Addresses(), core.ProxyOptions{}, method, args...)
+	return callReplicator(ctx, w.nodes.Addresses(), w.proxy, method, args...)
 }
 
 func callReplicator(ctx context.Context, addresses []string, proxy core.ProxyOptions, method string, args ...any) (*conductor.Status, error) {

@@ -95,7 +95,7 @@ func TestReadyByPort(t *testing.T) {
 	}
 	defer listener.Close()
 	url := "tcp://" + listener.Addr().String()
-	if err := askURL(t.Context(), url); err != nil {
+	if err := new(prober).askURL(t.Context(), url); err != nil {
 		t.Error(err)
 	}
 	for text, want := range map[string]bool{url: true, url + "/health": false, "tcp://127.0.0.1": false} {
@@ -260,7 +260,7 @@ func TestProbeOfARolloutSpeaksFirst(t *testing.T) {
 	uri := python.URI{Protocol: "PYRO", Object: "bank", Host: "127.0.0.1", Port: paused.Addr().(*net.TCPAddr).Port}
 	// On a busy machine a probe may end before it has sent anything.
 	await(t, func() string {
-		if got := existing(t.Context(), []failover.Member{{URI: uri}}); len(got) != 1 {
+		if got := new(prober).existing(t.Context(), []failover.Member{{URI: uri}}); len(got) != 1 {
 			t.Fatalf("got %v, want the paused server", got)
 		}
 		paused.(*net.TCPListener).SetDeadline(time.Now().Add(time.Second))

@@ -92,7 +92,7 @@ func (r *run) scriptEnv() ([]string, error) {
 	c := r.cfg
 	timeout := "PCLUSTER_TIMEOUT=" + c.Timeout.String()
 	if r.testbed != nil {
-		return append(r.testbed.programEnv(), timeout), nil
+		return append(r.testbed.programEnv(c.loadIdentity), timeout), nil
 	}
 	env := append(slices.Clone(c.PythonEnv), timeout, "PCLUSTER_CONTEXT=", "PCLUSTER_NS="+strings.Join(c.NS, ","))
 	secret, _ := c.Nodes.Handshake.(string)

@@ -71,5 +71,7 @@ func (w *testbed) command(s *server) *exec.Cmd {
 	if s.link != nil {
 		args = append(args, advertise, s.address())
 	}
-	return exec.Command(args[0], args[1:]...)
+	cmd := exec.Command(args[0], args[1:]...)
+	cmd.Env = append(envWithoutSettings(), w.pki.env(testerIdentity)...)
+	return cmd
 }

@@ -99,7 +99,7 @@ func (w *testbed) service(ctx context.Context, name string) (service, error) {
 	if err != nil {
 		return service{}, err
 	}
-	return findService(ctx, w.names, core.ProxyOptions{}, name, group.Members)
+	return findService(ctx, w.names, w.proxy, name, group.Members)
 }
 
 // serviceTimeout leaves the requests of findService time to get around a paused node.

@@ -35,11 +35,14 @@ type Settings struct {
 	Next         []string      `yaml:"next"`
 	Ready        []string      `yaml:"ready"`
 	ReadyTimeout time.Duration `yaml:"ready-timeout"` // time that a program gets at each start; 0 means a minute
+	Secure       bool          `yaml:"secure"`
+	ACLFile      string        `yaml:"acl-file"` // implies Secure
+	Identities   []string      `yaml:"identity"`
 	Replicated   bool          `yaml:"replicated"`
 	NS           []string      `yaml:"ns"`
 	Work         string        `yaml:"work"`
 	Client       []string      `yaml:"client"`
-	Callers      int           `yaml:"callers"`
+	Callers      int           `yaml:"callers"` // 0 means what the rate and the timeout need
 	Connections  int           `yaml:"connections"`
 	Rate         string        `yaml:"rate"`
 	Spike        []string      `yaml:"spike"`
@@ -80,7 +83,6 @@ func Defaults() Settings {
 	return Settings{
 		NS:           []string{"localhost:9090"},
 		Work:         "add",
-		Callers:      64,
 		Duration:     10 * time.Second,
 		Warmup:       2 * time.Second,
 		Drain:        10 * time.Second,
@@ -113,9 +115,6 @@ func Contracts() []string {
 	return []string{contractPlain, contractIdempotent, contractReadOnly, contractOnce}
 }
 
-// maxCallers is the practical limit for one machine.
-const maxCallers = 65_536
-
 // ParseRate parses "5000" or steps, "1000:10s,5000:10s".  A rate alone lasts for the duration.
 func ParseRate(text string, duration time.Duration) ([]traffic.Step, error) {
 	var steps []traffic.Step
@@ -142,8 +141,8 @@ func ParseRate(text string, duration time.Duration) ([]traffic.Step, error) {
 // Config validates the settings and returns their configuration.  value converts an argument of
 // Call into the value that is sent.  The error joins ([errors.Join]) all problems, one line each.
 func (s Settings) Config(value func(string) any) (*Config, error) {
-	c := &Config{Settings: s}
-	err := errors.Join(s.checkNumbers(), c.parseTarget(value), c.checkSecurity(), c.parseLoad(), c.parseFaults(), c.parseChecks(),
+	c := &Config{Settings: s, hasDefaultCallers: s.Callers == 0}
+	err := errors.Join(s.checkNumbers(), c.parseTarget(value), c.parseSecurity(), c.parseLoad(), c.parseFaults(), c.parseChecks(),
 		c.checkReplicated(), c.checkClients(), c.checkPublish(), c.checkScript())
 	if err != nil {
 		return nil, err
@@ -167,7 +166,7 @@ func (s Settings) checkNumbers() error {
 			errs = append(errs, fmt.Errorf("--%s is %v: give a time such as 10s", n.flag, n.value))
 		}
 	}
-	if s.Callers < 1 || s.Callers > maxCallers {
+	if s.Callers < 0 || s.Callers > maxCallers {
 		errs = append(errs, fmt.Errorf("--callers is %d: give 1 to %d", s.Callers, maxCallers))
 	}
 	if s.Interval > 0 && s.Interval < shortestInterval {
@@ -183,14 +182,6 @@ func (s Settings) checkNumbers() error {
 		errs = append(errs, checkControl(s.Control))
 	}
 	return errors.Join(errs...)
-}
-
-// checkSecurity refuses TLS and a secret for spawned servers, which support neither.
-func (c *Config) checkSecurity() error {
-	if c.Spawn != "" && (c.Nodes.TLSSource != nil || c.Nodes.Handshake != nil) {
-		return errors.New("--spawn starts servers without TLS and secret: leave out --tls-ca and --secret-file")
-	}
-	return nil
 }
 
 func (c *Config) parseTarget(value func(string) any) error {
@@ -269,6 +260,7 @@ func (c *Config) parseLoad() error {
 	if err := c.parseSpikes(); err != nil {
 		errs = append(errs, err)
 	}
+	c.fitCallers()
 	if c.works, err = c.parseWorks(); err != nil {
 		errs = append(errs, err)
 	}

@@ -50,7 +50,7 @@ func TestBadSettings(t *testing.T) {
 		{"rate NaN", func(s *Settings) { s.Rate = "NaN" }, `--rate has "NaN"`},
 		{"rate step without a time", func(s *Settings) { s.Rate = "5:1s,6" }, "give each step a duration"},
 		{"rate step of no time", func(s *Settings) { s.Rate = "5:0s" }, "a time above 0"},
-		{"no callers", func(s *Settings) { s.Callers = 0 }, "--callers is 0"},
+		{"negative callers", func(s *Settings) { s.Callers = -1 }, "--callers is -1"},
 		{"negative connections", func(s *Settings) { s.Connections = -1 }, "--connections is -1"},
 		{"no duration", func(s *Settings) { s.Duration = 0 }, "--duration is 0s"},
 		{"negative warm-up", func(s *Settings) { s.Warmup = -1 }, "--warmup is -1ns"},
@@ -81,7 +81,7 @@ func TestBadSettings(t *testing.T) {
 		{"negative time to get ready", func(s *Settings) { s.ReadyTimeout = -time.Second }, "--ready-timeout is -1s"},
 		{"no time for commands", func(s *Settings) { s.FaultTimeout = 0 }, "--fault-timeout is 0s"},
 		{"commands for what is started", func(s *Settings) { s.Target, s.Spawn, s.FaultExec = "", "nodes=1", []string{"x"} }, "leave out one of them"},
-		{"TLS of what is started", func(s *Settings) { s.Target, s.Spawn, s.Nodes.Handshake = "", "nodes=1", "secret" }, "--spawn starts servers without TLS and secret"},
+		{"TLS of what is started", func(s *Settings) { s.Target, s.Spawn, s.Nodes.Handshake = "", "nodes=1", "secret" }, "--spawn starts its own cluster"},
 		{"unknown target", func(s *Settings) { s.Target, s.Spawn, s.Fault = "", "nodes=3", []string{"kill:database@1s"} }, `there is no target "database": use one of replica`},
 		{"target 0", func(s *Settings) { s.Target, s.Spawn, s.Fault = "", "nodes=3", []string{"kill:node0@1s"} }, `there is no target "node0"`},
 		{"leading zero", func(s *Settings) { s.Target, s.Spawn, s.Fault = "", "nodes=3", []string{"kill:node01@1s"} }, `there is no target "node01"`},
@@ -119,7 +119,7 @@ func TestBadSettings(t *testing.T) {
 func TestAllRefusals(t *testing.T) {
 	t.Parallel()
 	s := Defaults()
-	s.Target, s.Callers, s.Connections, s.Serializer, s.Work, s.Contract = "bank", 0, -1, "pickle", "juggle", "verbal"
+	s.Target, s.Callers, s.Connections, s.Serializer, s.Work, s.Contract = "bank", -1, -1, "pickle", "juggle", "verbal"
 	s.Fault, s.SLO, s.Baseline = []string{"explode:replica@1s", "kill:replica@1s", "stop:replica@2s", "reset:replica@1h"}, "speed>9000", []string{"corba"}
 	_, err := s.Config(asText)
 	if err == nil {
@@ -127,7 +127,7 @@ func TestAllRefusals(t *testing.T) {
 	}
 	lines := strings.Split(err.Error(), "\n")
 	want := []string{
-		"--callers is 0", "--connections is -1", `target "bank"`, `--work has "juggle"`, `--contract is "verbal"`, `--serializer is "pickle"`,
+		"--callers is -1", "--connections is -1", `target "bank"`, `--work has "juggle"`, `--contract is "verbal"`, `--serializer is "pickle"`,
 		`no kind "explode"`, "fault reset:replica@1h0m0s: it would come after the end", "--fault kill:replica@1s, stop:replica@2s: faults of external processes",
 		"speed", `--baseline has "corba"`,
 	}

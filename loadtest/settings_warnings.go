@@ -15,6 +15,7 @@ func (c *Config) warn(progress Progress) {
 		warnings = c.doubtExternalFaults()
 	}
 	warnings = append(warnings, c.doubtCallersForSpikes()...)
+	warnings = append(warnings, c.rules.warnings...)
 	if c.args != nil {
 		warnings = append(warnings, c.args.Warnings()...)
 	}

@@ -33,6 +33,8 @@ type testbed struct {
 	dir   *spawn.Dir
 	nodes *spawn.Cluster
 	names *naming.Client
+	pki   pki
+	prober
 
 	copies       []*programCopy // instances of the user's programs
 	replicated   *program       // the program with a primary; nil unless a fault targets the primary
@@ -84,6 +86,11 @@ func startTestbed(ctx context.Context, cfg *Config, abort func(error)) (*testbed
 			return w, fmt.Errorf("--logs: %w", err)
 		}
 	}
+	if cfg.Secure {
+		if err := w.secure(ctx); err != nil {
+			return w, err
+		}
+	}
 	if cfg.linkFaults() {
 		w.nodes.Front = w.frontNode
 	}
@@ -92,7 +99,7 @@ func startTestbed(ctx context.Context, cfg *Config, abort func(error)) (*testbed
 	if err := w.nodes.Start(starting, cfg.spawn.Nodes); err != nil {
 		return w, err
 	}
-	if w.names, err = naming.NewClient(w.nodes.Addresses(), naming.ClientOptions{Timeout: cfg.Timeout}); err != nil {
+	if w.names, err = naming.NewClient(w.nodes.Addresses(), naming.ClientOptions{Timeout: cfg.Timeout, Proxy: w.proxy}); err != nil {
 		return w, err
 	}
 	if !cfg.hasTestServers() {
@@ -140,11 +147,15 @@ func (w *testbed) ledgerPaths() (paths []string) {
 // frontNode puts proxies in front of a node.
 func (w *testbed) frontNode(i int, clients, nodes string) (frontClients, frontNodes string, err error) {
 	host, _, _ := net.SplitHostPort(clients)
+	asNode, err := w.pki.asNode(host)
+	if err != nil {
+		return "", "", err
+	}
 	var l nodeLinks
 	if l.clients, err = link.Listen(link.Options{Listen: net.JoinHostPort(host, "0"), Backend: clients, Frames: true}); err != nil {
 		return "", "", err
 	}
-	if l.nodes, err = link.Listen(link.Options{Listen: net.JoinHostPort(host, "0"), Backend: nodes, From: w.dialler}); err != nil {
+	if l.nodes, err = link.Listen(link.Options{Listen: net.JoinHostPort(host, "0"), Backend: nodes, From: w.dialler, Decrypt: asNode}); err != nil {
 		return "", "", errors.Join(err, l.clients.Close())
 	}
 	w.mu.Lock()

@@ -58,8 +58,7 @@ latency is measured from the time when a call was due, which avoids coordinated 
 
 Spikes: --spike 2000@10s+5s raises the rate to 2000 calls per second after 10 s, for 5 s. The service does not have to keep up, but it must
 recover, so --slo must include a condition on recovery or on [after spike]. The report treats a spike like a fault. Recovery time is measured
-from the start of the spike, and the phase "after spike" begins once the spike has ended and --settle has passed. Set --callers to the spike's
-rate times --timeout.
+from the start of the spike, and the phase "after spike" begins once the spike has ended and --settle has passed.
 
 Workloads: --work takes add, echo:SIZE, oneway, the name server operations lookup and register, or a weighted mix such as add=3,echo:1KiB=1.
 The workload read is only for the replicated counter (see below). publish[:SIZE] does not need a TARGET: it publishes to a temporary durable topic, and measures the latency to a subscriber.
@@ -72,6 +71,10 @@ PCLUSTER_NS. Programs start in the order given in --spawn. A program is ready wh
 name has a server or worker for each instance. Alternatively, give --ready NAME=URL, and the program is ready when that URL responds. In --command
 and --ready, {copy} is replaced by the instance number. As the target of a fault, bank means any one instance, and bank2 the second. The run
 fails if a program exits by itself, or is not ready within --ready-timeout.
+
+Security: --secure gives the nodes, the programs and the script certificates of a temporary CA, in the variables PCLUSTER_TLS_* and PYRO_SSL*.
+--acl-file also applies your rules. A program's identity is its name, and that of the script or --call is "load". To choose others, write
+--identity bank=teller for a program, and --identity joe for the load.
 
 Replicated objects: --spawn replicated-python=3 starts a replicated counter on stock Pyro5 servers, and replicated=3 starts one on Go servers.
 You can add mode=primary or mode=active, state=SIZE, and library=pyro_cluster to use pc.serve. In your own deployment, start
@@ -122,10 +125,10 @@ lost or duplicated calls that neither --contract nor a condition allows.
 --control localhost:9094 serves the object PYRO:loadtest.control@localhost:9094, without authentication. Its method phase(NAME) starts a new phase
 and returns the results of the previous one. Its method stop() ends the load.
 
-A scenario file uses the flag names as keys. The keys fault, spike, command, next, ready and baseline take lists, and the key script names a script.
+A scenario file uses the flag names as keys. The keys fault, spike, command, next, ready, identity and baseline take lists, and the key script names a script.
 Flags override the file. Report files, and the flags specific to "loadtest capacity", cannot be set in a scenario file.`,
 		Example: `  # start test servers, kill one of them, then kill the leader node
-  pyro-cluster loadtest run --spawn nodes=3,replicas=3 --rate 200 --callers 500 \
+  pyro-cluster loadtest run --spawn nodes=3,replicas=3 --rate 200 \
       --fault kill:replica@3s --fault kill:leader@6s --slo twice=0,lost=0
 
   # a mix of workloads at a rising rate, with plots
@@ -134,12 +137,12 @@ Flags override the file. Report files, and the flags specific to "loadtest capac
 
   # a script and its servers; run this and the following examples in examples/python
   pyro-cluster loadtest run bank_load.py --spawn nodes=3,bank=3 --command 'bank=python bank.py' \
-      --rate 50 --callers 500 --duration 15s --fault kill:primary@5s+2s \
+      --rate 50 --duration 15s --fault kill:primary@5s+2s \
       --slo 'p95{deposit}<2s,errors=0'
 
   # a rolling restart; to deploy a new version, see docs/loadtest-rollouts.md
   pyro-cluster loadtest run bank_load.py --spawn nodes=3,bank=3 --command 'bank=python bank.py' \
-      --rate 50 --callers 500 --duration 20s --fault rollout:bank@5s --slo errors=0
+      --rate 50 --duration 20s --fault rollout:bank@5s --slo errors=0
 
   # one method of a running service, e.g. after "pyro-cluster dev" and "python bank.py"
   pyro-cluster loadtest run --call 'PYRONAME:bank balance user{{random:1000}}' --callers 16
@@ -194,11 +197,14 @@ func (f *runFlags) addShared(flags *pflag.FlagSet) {
 	flags.StringArrayVar(&f.Next, "next", nil, "`NAME=COMMAND`: the shell command of a program's next version, which a rollout fault deploys; may be repeated")
 	flags.StringArrayVar(&f.Ready, "ready", nil, "`NAME=URL`: an http, https or tcp URL that responds once the program is ready, for programs whose readiness the nodes cannot see; may be repeated")
 	flags.DurationVar(&f.ReadyTimeout, "ready-timeout", 0, "how long to wait for a spawned program to become ready, each time it starts (default 1m)")
+	flags.BoolVar(&f.Secure, "secure", false, "use mTLS between everything that --spawn starts, the script and the load generator, with the certificates of a temporary CA")
+	flags.StringVar(&f.ACLFile, "acl-file", "", "`file` with ACL rules for the spawned cluster; implies --secure")
+	flags.StringArrayVar(&f.Identities, "identity", nil, "`[NAME=]IDENTITY`: the name in the certificate of the program NAME (default: NAME), or without NAME= that of the script or --call (default: load); may be repeated")
 	flags.BoolVar(&f.Replicated, "replicated", false, "TARGET is the test counter that \"loadtest serve --replicated\" serves, which records the calls in its state")
 	flags.Var(&singleValue{text: &f.Work, remedy: "write a mix as one value, such as add=3,echo:1KiB=1"}, "work",
 		"`workload`: add, echo:SIZE, oneway, read, publish[:SIZE], lookup, register, or a mix")
 	flags.StringSliceVar(&f.Client, "client", nil, "client `libraries` that take turns making the calls: go, python-threads, python-asyncio (default: go)")
-	flags.IntVar(&f.Callers, "callers", f.Callers, "maximum number of calls or tasks in flight")
+	flags.IntVar(&f.Callers, "callers", 0, "maximum `number` of calls or tasks in flight (default: 64 in a closed loop; otherwise what the highest rate needs if every call takes --timeout, up to 5000, or 1000 for each Python process)")
 	flags.IntVar(&f.Processes, "processes", 0, "`number` of Python processes that run the tasks of a script (default 1)")
 	flags.BoolVar(&f.NoPin, "no-pin", false, "let the tasks of a script use all cores.  On Linux each process keeps them on one core of its own, which is faster unless they start programs or compute outside of Python")
 	flags.IntVar(&f.Connections, "connections", 0, "maximum number of connections to each server; 0 means no limit")

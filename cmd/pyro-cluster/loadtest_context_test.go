@@ -26,7 +26,7 @@ func TestLoadtestUsesAContextOnlyForItsNodes(t *testing.T) {
 		{[]string{"PYRONAME:shop@127.0.0.1:2", "--secret-file", filepath.Join(dir, "of-flag")}, "of-flag"},
 		{[]string{"--spawn", "nodes=1,replicas=1"}, ""},
 	} {
-		r := cliIn(t, machine, "", append([]string{"loadtest", "run", "--callers", "0"}, test.args...)...)
+		r := cliIn(t, machine, "", append([]string{"loadtest", "run", "--callers", "-1"}, test.args...)...)
 		for _, file := range []string{"of-context", "of-flag"} {
 			if strings.Contains(r.stderr, file) != (file == test.want) {
 				t.Errorf("%q: got %q, want the secret file %q", test.args, r.stderr, test.want)

@@ -16,7 +16,11 @@ func newLoadtestCounter(e *env.Env) *cobra.Command {
 		Use: "counter", Short: "Serve a replica of the counter; loadtest run starts it", Hidden: true, Args: env.Exactly(),
 		Example: "  pyro-cluster loadtest counter --port 7000",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			opts.Nodes = e.Nodes
+			var f serveFlags
+			if err := f.secure(&e.Security); err != nil {
+				return err
+			}
+			opts.Nodes, opts.TLS, opts.Names = e.Nodes, f.opts.TLS, f.opts.Names
 			return loadtest.ServeCounter(cmd.Context(), opts, func(uri python.URI) { fmt.Fprintln(cmd.OutOrStdout(), "serving", uri) })
 		},
 	}
@@ -25,5 +29,5 @@ func newLoadtestCounter(e *env.Env) *cobra.Command {
 	flags.StringVar(&opts.Advertise, "advertise", "", "`host:port` at which clients reach the server, if it differs from the listening address")
 	flags.BoolVar(&opts.Primary, "primary", false, "use primary mode: one replica runs the calls, and the others get its state")
 	flags.IntVar(&opts.PaddingBytes, "padding", 0, "`bytes` of padding to add to the state")
-	return env.Without(cmd, append(env.SecurityFlags, "output", "timeout")...)
+	return env.Without(cmd, "output", "timeout")
 }

@@ -204,10 +204,10 @@ func TestErrors(t *testing.T) {
 		{"common name without authority", []string{"events", "topics", "--tls-common-name"}, 2, `events topics: --tls-common-name without --tls-ca: say with --tls-ca whom to trust`},
 		{"no authority", []string{"cluster", "leader", "--tls-ca", file}, 2, `cluster leader: --tls-ca, --tls-cert and --tls-key: TLS: no certificate in ` + file + `, which should hold CA certificates in PEM: give PEM files that belong together`},
 		{"TLS of a whole cluster", []string{"dev", "--tls-ca", file}, 2, `dev: --tls-ca means nothing here: see "pyro-cluster dev --help"`},
-		{"TLS of what is started", []string{"loadtest", "run", "--spawn", "nodes=1", "--tls-ca", "system"}, 2, `loadtest run: --spawn starts servers without TLS and secret: leave out --tls-ca and --secret-file`},
-		{"load test, all that is wrong", []string{"loadtest", "run", "garbage", "--callers", "0", "--tls-cert", file, "--dry-run", "--html", dir}, 2,
+		{"TLS of what is started", []string{"loadtest", "run", "--spawn", "nodes=1", "--tls-ca", "system"}, 2, `loadtest run: --spawn starts its own cluster, and --secure gives that certificates: leave out --tls-ca and --secret-file`},
+		{"load test, all that is wrong", []string{"loadtest", "run", "garbage", "--callers", "-1", "--tls-cert", file, "--dry-run", "--html", dir}, 2,
 			`loadtest run: 5 things are wrong: (1) --dry-run without --fault: there is nothing to show; (2) --tls-cert and --tls-key belong together: give both or none; ` +
-				`(3) --callers is 0: give 1 to 65536; (4) target "garbage" is not a URI: give one such as PYRONAME:bank or PYRO:bank@host:port; ` +
+				`(3) --callers is -1: give 1 to 65536; (4) target "garbage" is not a URI: give one such as PYRONAME:bank or PYRO:bank@host:port; ` +
 				`(5) --html: ` + dir + ` is not a regular file: name a file that can be written`},
 		{"load test, dry run of what is started", []string{"loadtest", "run", "--spawn", "nodes=1", "--dry-run"}, 2, `loadtest run: --dry-run is for external targets: leave out --spawn`},
 		{"profiles without HTTP", node("--pprof"), 2, `server: --pprof with --http-port 0: give a --http-port, which serves the profiles`},

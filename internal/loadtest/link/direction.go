@@ -5,17 +5,22 @@ import (
 	"context"
 	"errors"
 	"io"
-	"net"
 	"time"
 )
 
 // readBytes is how much is read at a time.
 const readBytes = 64 << 10
 
+// stream is a TCP or TLS connection.
+type stream interface {
+	io.ReadWriter
+	CloseWrite() error
+}
+
 // direction is one of the two directions of a connection.  Only its own goroutine uses it.
 type direction struct {
 	c        *conn
-	src, dst *net.TCPConn
+	src, dst stream
 	line     line
 	failed   bool    // true if the direction ended other than by a clean EOF
 	who      *caller // nil once the peer is identified, or if its identity does not matter
@@ -26,7 +31,7 @@ type direction struct {
 	left   int64   // bytes to forward before the cut
 }
 
-func newDirection(c *conn, src, dst *net.TCPConn) *direction {
+func newDirection(c *conn, src, dst stream) *direction {
 	d := &direction{c: c, src: src, dst: dst, line: line{c: c, dst: dst, room: make(chan struct{}, 1)}}
 	if c.p.opts.Frames {
 		d.frames = &frames{}

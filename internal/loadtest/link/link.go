@@ -10,6 +10,7 @@
 package link
 
 import (
+	"crypto/tls"
 	"maps"
 	"net"
 	"slices"
@@ -32,6 +33,9 @@ type Options struct {
 	// between two peers.  While it returns "" it is called again with more bytes, up to 1 KiB.  It
 	// is called concurrently.
 	From func(first []byte) string
+	// Decrypt, if not nil, makes the proxy a TLS server to its clients and a TLS client to its backend,
+	// so that From sees the bytes of a TLS connection in clear.
+	Decrypt *tls.Config
 }
 
 // Proxy forwards connections to a backend.  Its methods are safe for concurrent use.

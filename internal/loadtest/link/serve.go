@@ -2,6 +2,7 @@ package link
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -87,8 +88,12 @@ func (c *conn) run(ctx context.Context, backend string) {
 		b.Close()
 		return
 	}
-	up := newDirection(c, c.client, c.backend)
-	down := newDirection(c, c.backend, c.client)
+	var near, far stream = c.client, c.backend
+	if config := c.p.opts.Decrypt; config != nil {
+		near, far = tls.Server(c.client, config), tls.Client(c.backend, config)
+	}
+	up := newDirection(c, near, far)
+	down := newDirection(c, far, near)
 	if c.p.opts.From != nil {
 		up.who = &caller{}
 	}

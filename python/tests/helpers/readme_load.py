@@ -11,15 +11,16 @@ from typing import Any
 ROOT = Path(__file__).parents[3]
 TIMEOUT = 900  # seconds
 
-# These flags replace earlier ones, so that no condition is about speed.
+# These flags replace the README's, so that no condition is about speed.
 PATIENT = ["--rate", "20", "--timeout", "60s", "--slo", "errors=0", "--json", "report.json"]
 TOO_SLOW = re.compile("loadtest run: the (offered rate was not sustained|generator could not offer)")
 
 
 def arguments() -> list[str]:
-    """Return the arguments that the README gives to the program."""
+    """Return the arguments that the README gives to the program, without its SLO."""
     readme = (ROOT / "README.md").read_text("utf-8").replace("\\\n", "")
-    return shlex.split(re.findall(r"(?m)^ +pyro-cluster (loadtest run .*)", readme)[0])
+    command = re.findall(r"(?m)^ +pyro-cluster (loadtest run .*)", readme)[0]
+    return shlex.split(re.sub(r"--slo '.*?'", "", command))
 
 
 def run(command: list[str], directory: Path) -> dict[str, Any]:
