@@ -8,7 +8,6 @@ import (
 	"maps"
 	"math"
 	"math/rand/v2"
-	"os"
 	"slices"
 	"sync"
 	"time"
@@ -17,6 +16,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/claimant"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/notify"
 )
 
@@ -285,7 +285,7 @@ func (s *DurableSubscription) openAt(ctx context.Context, node python.URI, optio
 	held, running, group := s.holds()
 	sent := time.Now()
 	options["group"] = group
-	options["worker"] = workerName()
+	options["worker"] = claimant.Self()
 	options["running"] = protocol.AppendHolds(nil, running)
 	err = conn.proxy.Call(ctx, "open_subscription", &answer, s.topic, s.name, options, protocol.AppendRanges(nil, protocol.RangesOf(held)))
 	if err == nil && answer.Key != "" && answer.Group == "" {
@@ -491,10 +491,4 @@ func (s *DurableSubscription) shutDown() {
 	s.cancel(core.ErrClosed)
 	s.running.Wait()
 	s.returnUnfinished()
-}
-
-// workerName returns the name under which the web UI shows this process.
-func workerName() string {
-	host, _ := os.Hostname() // the pid alone still helps
-	return fmt.Sprintf("%s, pid %d", host, os.Getpid())
 }

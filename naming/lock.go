@@ -13,6 +13,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/claimant"
 	"github.com/pyro-cluster/pyro-cluster/internal/client/leaderwrite"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
@@ -150,7 +151,7 @@ func forCleanup(ctx context.Context) (context.Context, context.CancelFunc) {
 
 // claim waits until l is held.
 func (c *Coordinator) claim(ctx context.Context, l *Lock, opts LockOptions, deadline time.Time) error {
-	ctx, cancel := l.lease.Context(ctx)
+	ctx, cancel := l.lease.Context(core.WithAnnotation(ctx, claimant.Annotation, []byte(claimant.Self())))
 	defer cancel()
 	for first := true; ; first = false {
 		// A long poll is slow to fail over from a node that is silent, or cut off from the quorum.
@@ -237,6 +238,7 @@ type LockInfo struct {
 	Lease   string // id of the holder's lease; revoking it releases the lock
 	Client  string // address from which the holder asked
 	Waiting int    // how many others wait for the lock
+	Process string // the holder's host and process id, as in "web-1, pid 4711"; empty if it has not sent them
 }
 
 // lockFields is a LockInfo on the wire.
@@ -248,11 +250,12 @@ type lockFields struct {
 	Lease   string  `pyro:"lease"`
 	Client  string  `pyro:"client"`
 	Waiting int     `pyro:"waiting"`
+	Process string  `pyro:"process"`
 }
 
 func (f *lockFields) info() LockInfo {
 	seconds, part := math.Modf(f.Since)
-	return LockInfo{f.Name, f.Value, f.Fence, time.Unix(int64(seconds), int64(part*1e9)), f.Lease, f.Client, f.Waiting}
+	return LockInfo{f.Name, f.Value, f.Fence, time.Unix(int64(seconds), int64(part*1e9)), f.Lease, f.Client, f.Waiting, f.Process}
 }
 
 // Holder returns the holder of a lock, which in an election is the winner.  held is false if the

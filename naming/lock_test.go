@@ -3,7 +3,9 @@ package naming
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
+	"os"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -326,4 +328,20 @@ func TestLockLeavesNodeWithoutQuorum(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestLockNamesItsProcess(t *testing.T) {
+	t.Parallel()
+	c := newClient(t, ClientOptions{}, startNode(t, newFakeStore()).address)
+	l, err := c.Lock(t.Context(), "x", LockOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Unlock(t.Context())
+	host, _ := os.Hostname()
+	want := fmt.Sprintf("%s, pid %d", host, os.Getpid())
+	holder, _, err := c.Holder(t.Context(), "x")
+	if _, _, noAddress := net.SplitHostPort(holder.Client); err != nil || noAddress != nil || holder.Process != want || holder.Value != "" {
+		t.Errorf("got %+v, %v, want the process %q beside the client's address", holder, err, want)
+	}
 }

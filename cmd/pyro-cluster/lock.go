@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -253,10 +254,11 @@ type lockRow struct {
 	Client  string    `json:"client"`
 	Waiting int       `json:"waiting"`
 	Lease   string    `json:"lease"`
+	Process string    `json:"process,omitempty"`
 }
 
 func lockRowOf(l naming.LockInfo) lockRow {
-	return lockRow{l.Name, l.Value, l.Fence, l.Since, l.Client, l.Waiting, l.Lease}
+	return lockRow{l.Name, l.Value, l.Fence, l.Since, l.Client, l.Waiting, l.Lease, l.Process}
 }
 
 func newNSLocks(e *env.Env) *cobra.Command {
@@ -277,9 +279,9 @@ func newNSLocks(e *env.Env) *cobra.Command {
 					rows[i] = lockRowOf(l)
 				}
 				return e.Print(cmd.OutOrStdout(), rows, func(w io.Writer) {
-					env.Row(w, "NAME", "HOLDER", "SINCE", "TOKEN", "WAITING", "CLIENT", "LEASE")
+					env.Row(w, "NAME", "HOLDER", "SINCE", "TOKEN", "WAITING", "PROCESS", "CLIENT", "LEASE")
 					for _, r := range rows {
-						env.Row(w, r.Name, r.Holder, r.Since.Format(time.DateTime), r.Fence, r.Waiting, r.Client, r.Lease)
+						env.Row(w, r.Name, r.Holder, r.Since.Format(time.DateTime), r.Fence, r.Waiting, r.Process, r.Client, r.Lease)
 					}
 				})
 			})
@@ -304,7 +306,7 @@ func newNSHolder(e *env.Env) *cobra.Command {
 				if !held {
 					return env.Fail(env.ExitNotFound, fmt.Errorf("nobody holds %s", args[0]), `see "pyro-cluster ns locks"`)
 				}
-				return e.Print(cmd.OutOrStdout(), lockRowOf(l), func(w io.Writer) { fmt.Fprintln(w, env.Printable(l.Value)) })
+				return e.Print(cmd.OutOrStdout(), lockRowOf(l), func(w io.Writer) { fmt.Fprintln(w, env.Printable(cmp.Or(l.Value, l.Process))) })
 			})
 		},
 	}

@@ -40,6 +40,10 @@ func TestLock(t *testing.T) {
 	if got := must(t, "ns", "locks", "--ns", ns); !strings.Contains(got, "\nx     here    ") {
 		t.Errorf("locks: got\n%s", got)
 	}
+	host, _ := os.Hostname()
+	if got := must(t, "ns", "locks", "--ns", ns); !strings.Contains(got, host+", pid ") {
+		t.Errorf("locks: got no host and process in\n%s", got)
+	}
 	for _, command := range []string{"lock", "elect"} {
 		waiting := start(t, command, "x", "--ns", ns, "--", "true")
 		if r := waiting.stop(); r.code != 128+int(syscall.SIGTERM) {

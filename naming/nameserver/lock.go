@@ -5,9 +5,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/claimant"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/errcode"
 )
 
@@ -68,7 +70,7 @@ func (s *Server) lock(ctx context.Context, args []any) (any, error) {
 	claim, claims := claimOf(v, c.Name, c.Lease.ID)
 	if !claims || claim.Value != c.URI {
 		c.Safe = wait == 0 && !claims
-		r, err := s.apply(ctx, c)
+		r, err := s.applyClaim(ctx, c)
 		if err != nil || r.Code == fsm.LockHeld {
 			return nil, err
 		}
@@ -77,6 +79,16 @@ func (s *Server) lock(ctx context.Context, args []any) (any, error) {
 		}
 	}
 	return s.awaitLock(ctx, v, &c, wait, python.Truth(args[4]))
+}
+
+// applyClaim is apply for the claim of a lock, which also records the caller's process.
+func (s *Server) applyClaim(ctx context.Context, c fsm.Command) (fsm.Result, error) {
+	if err := s.admit(ctx, &c); err != nil {
+		return fsm.Result{}, err
+	}
+	process, _ := core.RequestAnnotation(ctx, claimant.Annotation)
+	c.Actor = claimant.Actor(c.Actor, process)
+	return s.commit(ctx, c)
 }
 
 // isClaimedByOther reports whether the lease of c claims its lock for another caller.
@@ -274,8 +286,9 @@ func (s *Server) holder(ctx context.Context, args []any) (any, error) {
 
 func lockDict(l *fsm.Lock) map[string]any {
 	h := l.Holder()
+	client, process := claimant.Split(h.Actor)
 	return map[string]any{
-		"name": l.Name, "value": h.Value, "fence": h.Fence, "lease": h.Lease, "client": h.Actor,
+		"name": l.Name, "value": h.Value, "fence": h.Fence, "lease": h.Lease, "client": client, "process": process,
 		"since": float64(h.Since) / 1e9, "waiting": len(l.Claims) - 1,
 	}
 }

@@ -3,6 +3,8 @@ package console
 import (
 	"net/http"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/claimant"
 )
 
 // locksPage lists the held locks and elections.
@@ -13,11 +15,12 @@ type locksPage struct {
 
 // lockRow omits the id of the lease, with which a reader could revoke it.
 type lockRow struct {
-	Name, Holder, Client string
-	Since                time.Time
-	Token                uint64 // fencing token
-	TTL                  time.Duration
-	Waiting              int
+	Name, Value     string
+	Process, Client string
+	Since           time.Time
+	Token           uint64 // fencing token
+	TTL             time.Duration
+	Waiting         int
 }
 
 func (p *Page) showLocks(w http.ResponseWriter, r *http.Request) {
@@ -34,9 +37,10 @@ func (p *Page) showLocks(w http.ResponseWriter, r *http.Request) {
 		}
 		holder := l.Holder()
 		lease, _ := v.Lease(holder.Lease) // a claim ends with its lease
+		client, process := claimant.Split(holder.Actor)
 		x.Count++
 		x.add(l.Name, lockRow{
-			Name: l.Name, Holder: holder.Value, Client: holder.Actor, Since: time.Unix(0, holder.Since),
+			Name: l.Name, Value: holder.Value, Process: process, Client: client, Since: time.Unix(0, holder.Since),
 			Token: holder.Fence, TTL: lease.TTL, Waiting: len(l.Claims) - 1,
 		})
 	}

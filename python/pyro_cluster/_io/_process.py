@@ -7,6 +7,7 @@ one. uWSGI forks without those hooks, so each operation also calls ``notice_fork
 from __future__ import annotations
 
 import os
+import socket
 import threading
 import weakref
 from collections.abc import Callable
@@ -72,6 +73,11 @@ def reset_after_fork(holder: _Holder) -> None:
     """Call ``holder.after_fork()`` in each forked child. Use it for resources that a child must close."""
     notice_fork()  # the holder is not the parent's, so an earlier fork must not reset it
     _holders.add(holder)
+
+
+def process_name() -> str:
+    """Return the name under which operators see this process, as a worker or as the holder of a lock."""
+    return f"{socket.gethostname()}, pid {os.getpid()}"
 
 
 def notice_fork() -> None:

@@ -10,8 +10,6 @@ No lock guards the state, because ``close()`` may interrupt any line from a sign
 from __future__ import annotations
 
 import contextlib
-import os
-import socket
 import time
 from collections.abc import Callable
 from typing import Protocol, cast
@@ -22,6 +20,7 @@ from .._client._core import Client
 from .._codec._event_wire import Reader, holds, offsets_in, ranges, read_record
 from .._errors import NotExecuted
 from .._io._periodic import Periodic
+from .._io._process import process_name
 from .._io._runtime import Event, log
 from ._job import End, Job
 from ._outcome import Outcome, Owed
@@ -235,7 +234,7 @@ class JobHolder[V: HasJob](TopicWaiter[V]):
             "running": holds(described),
             "group": self._token,
             "letters": True,
-            "worker": f"{socket.gethostname()}, pid {os.getpid()}",
+            "worker": process_name(),
         }
         if self._awaits_topic and not options["from"]:
             options["from"] = 1  # With start="new", all events of a topic that is younger than the subscription count.

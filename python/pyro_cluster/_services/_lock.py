@@ -12,12 +12,13 @@ from Pyro5.errors import CommunicationError, NamingError
 from .._client._core import Client
 from .._codec._codes import Code, code_of
 from .._errors import Closed, LockLost, NotExecuted, shown_as
-from .._io._process import notice_fork, reset_after_fork
+from .._io._process import notice_fork, process_name, reset_after_fork
 from .._io._runtime import deadline_after, log, run
 from .._io._semaphore import Semaphore
 from ._lease import BaseLease, Renewer
 
 _ONE_LOCK = "one-lock-"  # tells the nodes that a lease keeps one lock only, which can then survive a restore
+_PROCESS_ANNOTATION = "PCPR"
 _POLL_WAIT = 2.0
 _WITHDRAW_TIMEOUT = 1.0  # short, since Ctrl-C or a cancellation waits for it
 _REPLY_GRACE = 0.5  # seconds beyond the timeout in which the reply to the last poll may arrive
@@ -38,17 +39,21 @@ class Holder:
         fence: The holder's fencing token.
         since: When the holder got the lock, in seconds since the epoch.
         waiting: How many others wait for the lock.
+        process: The holder's host and process id, as in `"web-1, pid 4711"`. It is empty if they are unknown.
     """
 
     value: str
     fence: int
     since: float
     waiting: int
+    process: str = ""
 
 
 async def holder(client: Client, name: str) -> Holder | None:
     found = await client.read("holder", name)
-    return Holder(found["value"], found["fence"], found["since"], found["waiting"]) if found else None
+    if not found:
+        return None
+    return Holder(found["value"], found["fence"], found["since"], found["waiting"], found.get("process", ""))
 
 
 class BaseLock[E: (threading.Event, asyncio.Event)]:
@@ -180,13 +185,22 @@ class BaseLock[E: (threading.Event, asyncio.Event)]:
 
     async def _claim(self, lease: BaseLease[E], deadline: float, limit: float) -> int | None:
         """Return the fencing token, or None at the deadline and when the lease is lost."""
+        process = {_PROCESS_ANNOTATION: process_name().encode(errors="replace")}
         while lease.time_left():
             now = time.monotonic()
             wait = max(min(_POLL_WAIT, deadline - now), 0.0)
             timeout = max(min(self._client.timeout, limit - now - wait), 0.0)
             try:
                 fence: int | None = await self._client.write(
-                    "lock", self.name, lease.id, self._value, wait, True, wait=wait, timeout=timeout
+                    "lock",
+                    self.name,
+                    lease.id,
+                    self._value,
+                    wait,
+                    True,
+                    wait=wait,
+                    timeout=timeout,
+                    annotations=process,
                 )
             except NamingError as error:
                 if code_of(error) == Code.LEASE_EXPIRED:

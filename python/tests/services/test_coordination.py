@@ -1,6 +1,7 @@
 import asyncio
 import math
 import os
+import socket
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -65,6 +66,13 @@ def test_threads_exclude_each_other(cluster):
     with ThreadPoolExecutor(4) as pool:
         list(pool.map(work, range(8)))
     assert fences == sorted(set(fences))
+
+
+@blocking_only
+def test_a_lock_names_the_process_of_its_holder(cluster):
+    with cluster.lock("named"):
+        holder = cluster.holder("named")
+    assert (holder.process, holder.value) == (f"{socket.gethostname()}, pid {os.getpid()}", "")
 
 
 @pytest.mark.skipif(not hasattr(os, "fork"), reason="needs fork")
