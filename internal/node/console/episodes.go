@@ -33,7 +33,8 @@ type episode struct {
 	// The problem may then still exist.
 	Unconfirmed bool
 
-	reporter string // id of the node that reported it last
+	reporter string   // id of the node that reported it last
+	kinds    []string // the kinds of all its reports
 }
 
 // Took returns the time between the first and the last report.
@@ -42,11 +43,17 @@ func (e *episode) Took() time.Duration { return e.Last.Sub(e.Began) }
 // isAbout reports whether a condition is a report of the same problem.  The texts cannot tell, since they
 // have counts and ages.
 func (e *episode) isAbout(c naming.Condition) bool {
-	if e.Kind != c.Kind || e.Object != c.Object || e.Topic != c.Topic || e.Subscription != c.Subscription {
+	if !slices.Contains(e.kinds, c.Kind) || e.Object != c.Object || e.Topic != c.Topic || e.Subscription != c.Subscription {
 		return false
 	}
 	isAboutNode := c.Object == "" && c.Topic == ""
 	return !isAboutNode || e.Node == c.Node || e.What == c.What
+}
+
+// isOutageOf reports whether the episode is an outage of the service that c finds to be out too.  The
+// conditions of one outage follow each other, as when the leases of dead servers expire.
+func (e *episode) isOutageOf(c naming.Condition) bool {
+	return e.Level == "bad" && diagnosis.IsOutage(c) && c.Object != "" && e.Object == c.Object
 }
 
 // episodes is the history of the problems.  Each node keeps its own, so it outlasts the leader.
@@ -90,19 +97,26 @@ func (h *episodes) followLeaderLocked(status *diagnosis.Status, self string, at 
 	}
 	gravest := status.Problems[0]
 	noLeader := naming.Condition{Kind: "no_leader", Node: self, What: gravest.What}
-	return []finding{{noLeader, "bad", h.leaderlessSince}}
+	return []finding{{Condition: noLeader, level: "bad", since: h.leaderlessSince}}
 }
 
-// recordLocked continues the episode of a finding, or begins one.
+// recordLocked continues the episode of a finding, or begins one unless the finding is a symptom.
 func (h *episodes) recordLocked(f finding, at time.Time) {
-	i := slices.IndexFunc(h.list, func(e *episode) bool {
-		return e.isAbout(f.Condition) && (e.Lasts || at.Sub(e.Last) < relapse)
-	})
+	i := slices.IndexFunc(h.list, func(e *episode) bool { return e.Lasts && (e.isAbout(f.Condition) || e.isOutageOf(f.Condition)) })
+	if i < 0 && f.isSymptom {
+		return
+	}
+	if i < 0 {
+		i = slices.IndexFunc(h.list, func(e *episode) bool { return e.isAbout(f.Condition) && at.Sub(e.Last) < relapse })
+	}
 	if i < 0 {
 		i = len(h.list)
 		h.list = append(h.list, &episode{Condition: f.Condition, Level: f.level, Began: cmp.Or(f.since, at)})
 	}
 	e := h.list[i]
+	if !slices.Contains(e.kinds, f.Kind) {
+		e.kinds = append(e.kinds, f.Kind)
+	}
 	e.Last, e.reporter = at, f.Node
 	e.Lasts, e.Unconfirmed = true, false
 	if f.level == "bad" {
@@ -148,12 +162,12 @@ func (p *Page) visibleEpisodes(ctx context.Context) []episode {
 // finding is a condition with the level that the status gives it.
 type finding struct {
 	naming.Condition
-	level string
-	since time.Time // zero unless it is known to have begun earlier
+	level     string
+	since     time.Time // zero unless it is known to have begun earlier
+	isSymptom bool      // another finding explains it
 }
 
-// findings returns the status without any redaction, and the conditions of all nodes that are not
-// merely symptoms of others.
+// findings returns the status without any redaction, and the conditions of all nodes.
 func (p *clusterState) findings() (status *diagnosis.Status, found []finding) {
 	rows := make([]diagnosis.Node, len(p.nodes))
 	for i, n := range p.nodes {
@@ -173,9 +187,8 @@ func (p *clusterState) findings() (status *diagnosis.Status, found []finding) {
 	for _, row := range rows {
 		for _, c := range row.Conditions {
 			c.Node = cmp.Or(c.Node, row.ID)
-			if level, isCause := levelIn(status, c); isCause {
-				found = append(found, finding{Condition: c, level: level})
-			}
+			level, isCause := levelIn(status, c)
+			found = append(found, finding{Condition: c, level: level, isSymptom: !isCause})
 		}
 	}
 	return status, found

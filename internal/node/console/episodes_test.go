@@ -105,3 +105,19 @@ func TestLostQuorumIsRemembered(t *testing.T) {
 		}
 	})
 }
+
+func TestOutageIsOneEpisode(t *testing.T) {
+	inBubble(t, func(t *testing.T, n *consoletest.Node) {
+		h := newHistory(n)
+		down := naming.Condition{Kind: "group_down", Object: "bank", What: "No healthy member in bank"}
+		expired := naming.Condition{Kind: "group_expired", Object: "bank", What: "All servers of bank have died"}
+		h.report(10*time.Second, down)
+		h.report(10*time.Second, expired)
+		h.want(t, "00:00:02 No healthy member in bank. Outage, for 19 s so far.")
+
+		h.report(10 * time.Second) // as while a new leader begins its checks
+		h.report(10*time.Second, expired)
+		h.report(10 * time.Second)
+		h.want(t, "00:00:02 No healthy member in bank. Outage, ended at 00:00:40 after 38 s.")
+	})
+}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -70,8 +71,10 @@ const (
 // each change.
 const LargeStateBytes = 1 << 20
 
-// GroupDownAdvice is the fix for [GroupDown].
-const GroupDownAdvice = `"pyro-cluster ns members NAME" says whether each is dead, unready or drained.  Fix or resume one, or start another`
+// GroupDownAdvice returns the fix for [GroupDown].
+func GroupDownAdvice(group string) string {
+	return fmt.Sprintf(`"pyro-cluster ns members %s" says whether each is dead, unready or drained.  Fix or resume one, or start another`, display.ShellWord(group))
+}
 
 // Kind is a kind of condition, with the alert in deploy/prometheus/alerts.yaml that fires for it.
 // Some notes have no alert.
@@ -187,7 +190,9 @@ func (s *Status) addConditions(rows []Node) {
 	for _, c := range all {
 		switch p := problemOf(c); {
 		case c.Kind == Forming: // evaluateQuorum knows whether the cluster is still forming
-		case c.Kind == GroupDown && (c.Object != "" || c.More > 0): // AddGroups reports the unredacted groups
+		case c.Kind == GroupDown && c.Object != "": // AddGroups reports the unredacted groups
+			s.reportedDown = append(s.reportedDown, c.Object)
+		case c.Kind == GroupDown && c.More > 0:
 		case c.Kind == ForeignCluster && split: // evaluateQuorum has listed the clusters
 		case c.Warning && c.Cause != "": // the problem that causes it says more
 		case c.Warning:

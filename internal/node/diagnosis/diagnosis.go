@@ -137,6 +137,8 @@ type Status struct {
 	MayFail  int       `json:"may_fail"` // how many more voters may fail before writes stop; -1 without a quorum
 	Problems []Problem `json:"problems"` // the worst first
 	Notes    []string  `json:"notes"`    // findings that are not problems, or not yet
+
+	reportedDown []string // the groups for which a node reports GroupDown
 }
 
 // Problem is something that needs an operator.
@@ -261,10 +263,13 @@ func (s *Status) witnesses(r *Node, rows []Node) (titles []string) {
 	return titles
 }
 
-// AddGroups adds a problem for the object groups that have no live member.
+// AddGroups adds a problem for the object groups that have no live member.  A group that a node
+// reports as down counts even if groups lacks it, since it ends with the lease of its last member.
 func (s *Status) AddGroups(groups map[string]naming.GroupHealth) {
+	all := slices.Concat(s.reportedDown, slices.Collect(maps.Keys(groups)))
+	slices.Sort(all)
 	var dead []string
-	for _, name := range slices.Sorted(maps.Keys(groups)) {
+	for _, name := range slices.Compact(all) {
 		isExplained := slices.ContainsFunc(s.Problems, func(p Problem) bool { return p.Condition == ReplicasDown && p.Object == name })
 		if groups[name].Alive > 0 || isExplained {
 			continue
@@ -275,7 +280,7 @@ func (s *Status) AddGroups(groups map[string]naming.GroupHealth) {
 			continue
 		}
 		s.Problems = append(s.Problems, Problem{
-			What: "No healthy member in " + name, Do: GroupDownAdvice,
+			What: "No healthy member in " + name, Do: GroupDownAdvice(name),
 			Condition: GroupDown, Object: name, Cause: cause.Condition, Outage: true,
 		})
 	}
@@ -286,7 +291,7 @@ func (s *Status) AddGroups(groups map[string]naming.GroupHealth) {
 	if n := len(dead) - 5; n > 0 {
 		names += fmt.Sprintf(" and %d more groups", n)
 	}
-	s.addOutage(GroupDown, "No healthy member in "+names, GroupDownAdvice)
+	s.addOutage(GroupDown, "No healthy member in "+names, GroupDownAdvice(dead[0]))
 }
 
 // AddUnchecked records that a check failed, so the status may be incomplete.

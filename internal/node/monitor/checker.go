@@ -17,6 +17,7 @@ type checker struct {
 	started time.Time
 
 	found           []naming.Condition // the conditions found in this round
+	wasDown         map[string]bool    // the services that were down when this round began
 	before, pending map[suspicion]time.Time
 
 	ended           *endedGroups
@@ -38,7 +39,7 @@ type suspicion struct {
 }
 
 // check runs one round.  The leader alone checks objects, topics and subscriptions.
-func (c *checker) check(ctx context.Context) []naming.Condition {
+func (c *checker) check(ctx context.Context, previous *round) *round {
 	c.found = nil
 	c.before, c.pending = c.pending, map[suspicion]time.Time{}
 	stats := c.node.Stats()
@@ -46,6 +47,7 @@ func (c *checker) check(ctx context.Context) []naming.Condition {
 	c.noteHeldFormat()
 	c.noteACLFile()
 	v := c.node.LocalView()
+	c.wasDown = downServices(previous.conditionsIn(v))
 	c.checkMissing(v)
 	c.crashes.followGroups(v)
 	c.expireJobs(v)
@@ -72,7 +74,7 @@ func (c *checker) check(ctx context.Context) []naming.Condition {
 	} else {
 		c.crashes.followListed(nil) // each term resyncs the members
 	}
-	return c.found
+	return &round{node: c.node, name: c.Name, at: time.Now(), leads: stats.State == "leader", revision: v.Revision(), conditions: bounded(c.found)}
 }
 
 func (c *checker) report(conditions ...naming.Condition) { c.found = append(c.found, conditions...) }

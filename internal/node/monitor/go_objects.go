@@ -44,7 +44,7 @@ func (c *checker) checkGoObjects(v *fsm.View, stats []naming.MemberStats) {
 				Do: "Restore a backup that has the state.  To start it empty, " + removal,
 			})
 		case len(o.Members) == 0:
-			c.reportAfter(restartGrace, 0, naming.Condition{
+			c.reportOutageAfter(restartGrace, naming.Condition{
 				Kind: diagnosis.ReplicasDown, Object: object, What: fmt.Sprintf("No replica serves %s, whose state the cluster keeps", object),
 				Do: "Start one, or read its log.  To delete the object and its state, " + removal,
 			})

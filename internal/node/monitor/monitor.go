@@ -93,6 +93,8 @@ type round struct {
 	node       Node
 	name       string
 	at         time.Time
+	leads      bool   // the node was the leader
+	revision   uint64 // the registry's revision that was checked
 	conditions []naming.Condition
 }
 
@@ -111,11 +113,10 @@ func (m *Monitor) Run(ctx context.Context, n Node) {
 	c := &checker{Options: m.opts, node: n, started: time.Now(), ended: &m.ended, expiring: &m.expiring, unchecked: &m.unchecked}
 	c.ages.InProgress = m.opts.InProgress
 	c.Name = cmp.Or(c.Name, n.ID())
-	m.latest.Store(&round{n, c.Name, time.Now(), nil})
+	m.latest.Store(&round{node: n, name: c.Name, at: time.Now()})
 	for {
 		c.Name = cmp.Or(m.opts.Name, diagnosis.TitleIn(n.LocalView(), n.ID()))
-		conditions := bounded(c.check(ctx))
-		m.latest.Store(&round{n, c.Name, time.Now(), conditions})
+		m.latest.Store(c.check(ctx, m.latest.Load()))
 		if !deadline.WaitTick(ctx, period) {
 			return
 		}
@@ -144,7 +145,7 @@ func (m *Monitor) Local() []naming.Condition {
 	if r == nil {
 		return nil
 	}
-	all := append(formationConditions(r.name, m.formation.Load()), r.conditions...)
+	all := append(formationConditions(r.name, m.formation.Load()), r.conditionsIn(r.node.LocalView())...)
 	if age := time.Since(r.at); age > staleAfter {
 		all = append(all, naming.Condition{
 			Kind: diagnosis.ChecksStalled, What: fmt.Sprintf("%s has not completed its checks for %.0f s", r.name, age.Seconds()),

@@ -40,10 +40,7 @@ func (c *checker) checkGroups(v *fsm.View) {
 		if slices.ContainsFunc(g.Members, fsm.Member.IsHealthy) {
 			c.checkUnready(v, &g)
 		} else if !slices.ContainsFunc(g.Members, func(m fsm.Member) bool { return isWaitingReplica(v, g.Name, m) }) {
-			c.report(naming.Condition{
-				Kind: diagnosis.GroupDown, Object: g.Name, What: "No healthy member in " + g.Name,
-				Do: diagnosis.GroupDownAdvice,
-			})
+			c.report(groupDown(g.Name))
 		}
 	}
 }
@@ -84,7 +81,7 @@ func (c *checker) noteDrained(g *fsm.Group) {
 		if m.IsDrained() {
 			c.report(naming.Condition{
 				Kind: diagnosis.MemberDrained, Object: g.Name, Warning: true, What: fmt.Sprintf("The member %.200s of %s is drained", m.ID, g.Name),
-				Do: `"pyro-cluster ns resume GROUP MEMBER" puts it back into service`,
+				Do: fmt.Sprintf(`"pyro-cluster ns resume %s %s" puts it back into service`, display.ShellWord(g.Name), display.ShellWord(m.ID)),
 			})
 		}
 	}
@@ -181,7 +178,7 @@ func (c *checker) checkReplicated() {
 			if o.StateLost {
 				do = "Restore a backup that has its state, or resume it when no other cluster uses its members"
 			}
-			c.reportAfter(resyncGrace, 0, condition(diagnosis.ReplicatedDown, do, "has no member in sync, so its calls fail: %.300s", display.ErrorText(why)))
+			c.reportOutageAfter(resyncGrace, condition(diagnosis.ReplicatedDown, do, "has no member in sync, so its calls fail: %.300s", display.ErrorText(why)))
 			continue
 		}
 		if refusal != "" {

@@ -1,0 +1,74 @@
+package monitor
+
+import (
+	"slices"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
+	"github.com/pyro-cluster/pyro-cluster/naming"
+)
+
+// The outage of a service goes by several conditions: its members stop answering, their leases expire,
+// and a replicated object is left without replicas.  This file closes the gaps between them.
+
+func groupDown(name string) naming.Condition {
+	return naming.Condition{Kind: diagnosis.GroupDown, Object: name, What: "No healthy member in " + name, Do: diagnosis.GroupDownAdvice(name)}
+}
+
+// conditionsIn returns the conditions of the round, with GroupDown brought up to date with a later state
+// of the registry.  A service that has just lost its group has that condition until the next round
+// finds the precise one.
+func (r *round) conditionsIn(v *fsm.View) []naming.Condition {
+	if !r.leads || v.Revision() == r.revision {
+		return r.conditions
+	}
+	expired := map[string]bool{}
+	for g := range v.ExpiredGroups(time.Now().UnixNano()) {
+		expired[g.Name] = true
+	}
+	isAbandoned := func(name string) bool {
+		_, hasGroup := v.Group(name)
+		_, isPython := v.Topic(naming.ReplicatedPrefix + name)
+		return !hasGroup && (expired[name] || isPython || diagnosis.IsGoObject(v, name))
+	}
+	all := slices.DeleteFunc(slices.Clone(r.conditions), func(c naming.Condition) bool {
+		if c.Kind != diagnosis.GroupDown || c.Object == "" {
+			return false
+		}
+		g, hasGroup := v.Group(c.Object)
+		return slices.ContainsFunc(g.Members, fsm.Member.IsHealthy) || (!hasGroup && !isAbandoned(c.Object))
+	})
+
+	down := downServices(all)
+	changes, _ := v.Since(max(r.revision, v.Oldest())) // it fails only if there is no history yet
+	for i := 0; i < len(changes) && len(all) < len(r.conditions)+maxPerKind; i++ {
+		if c := &changes[i]; c.Kind == fsm.ChangeMemberLeft && !down[c.Name] && isAbandoned(c.Name) {
+			down[c.Name] = true
+			all = append(all, groupDown(c.Name))
+		}
+	}
+	return all
+}
+
+// downKinds are the conditions of a service that has no server to take a call.
+var downKinds = []string{diagnosis.GroupDown, diagnosis.GroupExpired, diagnosis.ReplicasDown, diagnosis.ReplicatedDown}
+
+func downServices(conditions []naming.Condition) map[string]bool {
+	down := map[string]bool{}
+	for _, c := range conditions {
+		if slices.Contains(downKinds, c.Kind) {
+			down[c.Object] = true
+		}
+	}
+	return down
+}
+
+// reportOutageAfter is reportAfter for an outage of a service.  The grace period is for a service or a
+// leader that starts, so it does not apply to a service that is known to be down.
+func (c *checker) reportOutageAfter(grace time.Duration, condition naming.Condition) {
+	if c.wasDown[condition.Object] {
+		grace = 0
+	}
+	c.reportAfter(grace, 0, condition)
+}
