@@ -71,7 +71,7 @@ func (r *run) baseline(ctx context.Context, name string) (report.Baseline, error
 	if len(load.Steps) > 0 {
 		load.Steps = []traffic.Step{{Rate: load.Steps[0].Rate, For: min(baselineTime, load.Steps[0].For)}}
 	}
-	rec := traffic.NewRecorder(traffic.RecorderOptions{Interval: r.cfg.interval(), Works: workNames(works), First: name})
+	rec := traffic.NewRecorder(traffic.RecorderOptions{Interval: r.cfg.interval(), Works: workNames(works), First: name, TimedOut: r.cfg.hasTimedOut})
 	_, err = traffic.Run(ctx, load, works, rec, nil)
 	if err = errors.Join(err, stop()); err != nil {
 		return report.Baseline{}, err

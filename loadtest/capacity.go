@@ -125,7 +125,7 @@ type capacitySearch struct {
 }
 
 func (c *capacitySearch) find(opts CapacityOptions) (*report.Capacity, error) {
-	c.result = &report.Capacity{Schema: report.CapacitySchema, Name: c.cfg.Name, Command: c.cfg.Command, DroppedSLO: c.cfg.DroppedSLO, Problems: []string{}}
+	c.result = &report.Capacity{Schema: report.CapacitySchema, Name: c.cfg.Name, Command: c.cfg.Command, Problems: []string{}}
 	bounds := opts.search(c.cfg)
 	err := c.search(nil, bounds)
 	found := err == nil

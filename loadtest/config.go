@@ -22,8 +22,6 @@ type Config struct {
 	// Command and Version are this program's command line and version, for the report.
 	Command []string
 	Version string
-	// DroppedSLO are the conditions that a later --slo has replaced.  The verdict lists them.
-	DroppedSLO []string
 
 	spawn    *Spawn     // nil: the target is ref
 	programs []*program // the user's programs, in the order of --spawn

@@ -32,6 +32,7 @@ type trouble struct {
 	from, to  float64
 	failEvery int64 // 3 fails every third call
 	delay     time.Duration
+	hang      time.Duration // the failing calls wait for this long, and time out
 }
 
 // stagedSpike multiplies the rate for a while.
@@ -61,7 +62,7 @@ type stagedRun struct {
 }
 
 func clearRuns(rate float64) []stagedRun {
-	return append(runsWithFaults(rate), runsWithSpikes(rate)...)
+	return slices.Concat(runsWithFaults(rate), runsWithSpikes(rate), runsWithFailedCalls())
 }
 
 func runsWithFaults(rate float64) []stagedRun {
@@ -72,7 +73,7 @@ func runsWithFaults(rate float64) []stagedRun {
 			slo: fmt.Sprintf("errors[during]=0,errors[after]=0,errors[after rollout]=0,rate[during]>%g,max{call}[during]<1s,recovery{call}<2s", rate/2),
 		},
 		{
-			name: "errors only after the rollout", faults: rollout, slo: "errors[during rollout]=0", passes: true,
+			name: "errors only after the rollout", faults: rollout, slo: "errors[during rollout]=0,errors[after]<=100%", passes: true,
 			troubles: []trouble{{from: 18.01, to: 25, failEvery: 1}},
 		},
 		{
@@ -119,7 +120,7 @@ func runsWithFaults(rate float64) []stagedRun {
 			isUnclear: func(s stagedRun) bool { return s.slowTask > 0 }, // the replies of that task end the gap
 		},
 		{
-			name: "an outage just after the span", faults: []string{"kill:replica@21s"}, slo: "gap[during kill:replica]<2s", passes: true,
+			name: "an outage just after the span", faults: []string{"kill:replica@21s"}, slo: "gap[during kill:replica]<2s,errors<50%", passes: true,
 			troubles: []trouble{{from: 23.5, to: 26.5, failEvery: 1}},
 		},
 		{
@@ -131,6 +132,41 @@ func runsWithFaults(rate float64) []stagedRun {
 		{
 			name: "a last version that the load never met", faults: []string{"rollout:shop@27s"}, slo: "errors<5%",
 			troubles: []trouble{{from: 31, to: 999, failEvery: 1}},
+		},
+	}
+}
+
+// runsWithFailedCalls show which failed calls fail a run, and which count in its latency.
+func runsWithFailedCalls() []stagedRun {
+	kill := []string{"kill:replica@10s+4s"}
+	early, late := trouble{from: 2, to: 4, failEvery: 2}, trouble{from: 27.5, to: 28.5, failEvery: 2}
+	hangs := trouble{from: 1, to: 24, failEvery: 10, hang: 4 * time.Second}
+	hangsInFault := trouble{from: 13, to: 14, failEvery: 2, hang: 8 * time.Second}
+	return []stagedRun{
+		{name: "most calls fail without a limit", faults: kill, slo: "p99{call}<5s", troubles: []trouble{{from: 0, to: 29, failEvery: 1}}},
+		{name: "errors only in the fault", faults: kill, slo: "p99{call}<5s", passes: true, troubles: []trouble{{from: 10, to: 15, failEvery: 1}}},
+		{name: "errors within their limit", faults: kill, slo: "errors<20%", passes: true, troubles: []trouble{early, late}},
+		{name: "errors within the limit of their task", faults: kill, slo: "errors{call}<20%", passes: true, troubles: []trouble{early, late}},
+		{name: "errors within the limit of their phase", faults: kill, slo: "errors[after]<=100%", passes: true, troubles: []trouble{late}},
+		{name: "errors before the phase that has a limit", faults: kill, slo: "errors[after]<=100%", troubles: []trouble{{from: 5, to: 7, failEvery: 2}},
+			isUnclear: func(s stagedRun) bool { return strings.Contains(s.slo, "[before]") }},
+		{name: "errors after the phase that has a limit", faults: kill, slo: "errors[during]<=100%", troubles: []trouble{late}},
+		{
+			name: "calls from before the fault fail in it", faults: kill, slo: "p50{call}<5s", passes: true,
+			troubles: []trouble{{from: 9, to: 10, failEvery: 1, delay: 1500 * time.Millisecond}},
+		},
+		{name: "calls from the fault time out after it", faults: kill, slo: "p50{call}<5s", passes: true, troubles: []trouble{hangsInFault}},
+		{
+			name: "new errors among the timeouts from the fault", faults: kill, slo: "p50{call}<5s",
+			troubles: []trouble{{from: 15, to: 16, failEvery: 1, hang: 12500 * time.Millisecond}, late},
+		},
+		{name: "hanging calls miss the maximum", faults: kill, slo: "max{call}<2s,errors<20%", troubles: []trouble{hangs}},
+		{name: "hanging calls miss a percentile", faults: kill, slo: "p95{call}<2s,errors<20%", troubles: []trouble{hangs}},
+		{name: "hanging calls keep the median", faults: kill, slo: "p50{call}<1s,max{call}<5s,errors<20%", passes: true, troubles: []trouble{hangs}},
+		{name: "calls hang beyond their fault", faults: kill, slo: "max{call}[during kill:replica]<2s", troubles: []trouble{hangsInFault}},
+		{
+			name: "quick failures beside slow answers", faults: kill, slo: "p50{call}[during kill:replica]<200ms",
+			troubles: []trouble{{from: 10, to: 15, failEvery: 1}, {from: 9, to: 17, delay: 300 * time.Millisecond}},
 		},
 	}
 }
@@ -157,6 +193,8 @@ func runsWithSpikes(rate float64) []stagedRun {
 		{name: "a queue that drains too late", spikes: high, queue: queues, slo: "recovery{call}<11s"},
 		{name: "a queue that outlasts the span", spikes: high, queue: queues, slo: "p50{call}[after spike]<1s"},
 		{name: "slow for good after a spike", spikes: high, queue: sheds, troubles: staysSlow, slo: "recovery{call}<1h"},
+		{name: "slow for good without an error", spikes: high, queue: sheds, troubles: staysSlow, slo: "errors[after spike]=0"},
+		{name: "a shed spike without a limit on it", spikes: high, queue: sheds, slo: "p50{call}[before]<1s", passes: true},
 		{name: "slow in the phase after a spike", spikes: high, queue: sheds, troubles: staysSlow, slo: "p50{call}[after spike]<500ms"},
 		{
 			name: "errors after the second spike", spikes: twice, queue: sheds, slo: "errors[after spike]=0",
@@ -211,6 +249,7 @@ var harmlessChanges = map[string]func(*stagedRun, *rand.Rand){
 	"one early error": func(s *stagedRun, rng *rand.Rand) {
 		at := 1 + 5*rng.Float64()
 		s.troubles = append(s.troubles, trouble{from: at, to: at + 1/s.rate, failEvery: 1})
+		s.slo += ",errors[before]<=100%"
 	},
 }
 
@@ -248,9 +287,14 @@ func (s *stagedService) Call(ctx context.Context, method string, _ any, _ ...any
 			continue
 		}
 		time.Sleep(t.delay)
-		if t.failEvery > 0 && number%t.failEvery == 0 {
-			return errModel
+		if t.failEvery == 0 || number%t.failEvery != 0 {
+			continue
 		}
+		if t.hang > 0 {
+			time.Sleep(t.hang)
+			return context.DeadlineExceeded
+		}
+		return errModel
 	}
 	return nil
 }
@@ -281,7 +325,6 @@ func (s stagedRun) config(t *testing.T) Config {
 		settings.Rate = cmp.Or(s.steps, settings.Rate)
 		for _, spike := range s.spikes {
 			settings.Spike = append(settings.Spike, fmt.Sprintf("%g@%v+%v", spike.factor*s.rate, s.lead+spike.at, spike.length))
-			settings.SLO = "recovery<1h" // the run's own SLO replaces it below
 		}
 		if s.queue != nil {
 			settings.Callers *= 4
@@ -384,7 +427,7 @@ func (s stagedRun) checkComparison(t *testing.T, troubled *report.Report) {
 
 func TestHarmlessChangesKeepTheVerdict(t *testing.T) {
 	t.Parallel()
-	checkHarmlessChanges(t, 1, 0.15)
+	checkHarmlessChanges(t, 1, 0.09)
 }
 
 func TestCalibrateHarmlessChanges(t *testing.T) {

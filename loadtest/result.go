@@ -30,7 +30,6 @@ func (r *run) report(ctx context.Context, m *measurement, members []failover.Mem
 		Generator:   generator(m, c.Warmup),
 		Total:       phase(m.record.Total),
 		Faults:      r.faults,
-		DroppedSLO:  c.DroppedSLO,
 		Problems:    []string{},
 	}
 	rep.RecordingStarted = m.started.UTC()
@@ -138,7 +137,7 @@ func (r *run) load() report.Load {
 	c := r.cfg
 	l := report.Load{
 		Mode: "closed", Callers: c.Callers, Connections: c.Connections, DurationS: c.Length().Seconds(), WarmupS: c.Warmup.Seconds(),
-		SettleS: c.Settle.Seconds(), Seed: c.Seed, Contract: c.Contract, Serializer: c.Serializer, Generators: 1,
+		SettleS: c.Settle.Seconds(), TimeoutS: c.Timeout.Seconds(), Seed: c.Seed, Contract: c.Contract, Serializer: c.Serializer, Generators: 1,
 	}
 	if c.pythonClients() {
 		l.Clients = c.Client
@@ -208,7 +207,9 @@ func stragglersOf(phase int, byWork map[string]traffic.Counts) []report.Straggle
 }
 
 func interval(i traffic.Interval) report.Interval {
-	return report.Interval{From: i.From.Seconds(), To: i.To.Seconds(), Phase: i.Phase, Rate: i.Rate, Counts: countsOf(i.Counts)}
+	return report.Interval{
+		From: i.From.Seconds(), To: i.To.Seconds(), Phase: i.Phase, Rate: i.Rate, Counts: countsOf(i.Counts), LastFailedDue: i.LastFailedDue.Seconds(),
+	}
 }
 
 func countsOf(c traffic.Counts) report.Counts {

@@ -323,7 +323,7 @@ func (r *run) measure(ctx context.Context, on endpoints) (*measurement, error) {
 	defer quietGC()()
 	r.phases = &phases{settle: c.Settle, faulty: c.hasSpans(), marked: r.control != nil}
 	first := r.phases.first(stepLabel(c.steps, 0))
-	rec := traffic.NewRecorder(traffic.RecorderOptions{Interval: c.interval(), Works: texts(c.works), First: first, OnInterval: r.onInterval})
+	rec := traffic.NewRecorder(traffic.RecorderOptions{Interval: c.interval(), Works: texts(c.works), First: first, OnInterval: r.onInterval, TimedOut: c.hasTimedOut})
 	r.phases.begin, r.phases.endSpan = rec.Begin, rec.EndSpan
 	r.spikes = newSpikeSchedule(r, rec)
 	var works []traffic.Work
@@ -373,6 +373,10 @@ func (r *run) measure(ctx context.Context, on endpoints) (*measurement, error) {
 	m.summary, m.record = summary, rec.Record()
 	r.closeSpans(m.record)
 	return m, nil
+}
+
+func (c *Config) hasTimedOut(kind string, took time.Duration) bool {
+	return report.HasTimedOut(kind, took, c.Timeout)
 }
 
 // serveControl serves the control object, if the run has one, until end is called.

@@ -354,9 +354,6 @@ func (c *Config) parseChecks() error {
 			}
 		}
 	}
-	if len(errs) == 0 {
-		errs = append(errs, c.checkSpikesAreJudged())
-	}
 	for _, condition := range c.slo {
 		switch name := condition.Figure(); {
 		case name == "recovery" && len(c.Fault) == 0 && len(c.Spike) == 0:

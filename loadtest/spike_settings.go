@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/parse"
-	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/report"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/traffic"
 )
 
@@ -92,6 +91,10 @@ func (c *Config) parseSpikes() error {
 	return errors.Join(errs...)
 }
 
+// minLoadAfterSpike is how long the load must go on after a spike has settled.  With less, one slow call at the
+// end could pass for a service that has not recovered.
+const minLoadAfterSpike = 3 * time.Second
+
 // checkSpike refuses a spike that does not fit the load.
 func (c *Config) checkSpike(s spike) error {
 	if len(c.steps) == 0 {
@@ -102,34 +105,12 @@ func (c *Config) checkSpike(s spike) error {
 		return fmt.Errorf("its rate must be above that of --rate, which is %g", normal.Rate)
 	}
 	// Huge times would overflow a sum, so these are differences.
-	leavesLoadAfter := s.at < normal.For && s.length < normal.For-s.at-c.Settle
+	leavesLoadAfter := s.at < normal.For && s.length <= normal.For-s.at-c.Settle-minLoadAfterSpike
 	if !leavesLoadAfter {
-		return fmt.Errorf("the load of %v must go on after the spike and the %v of --settle, or no recovery can show: run for longer", normal.For, c.Settle)
+		return fmt.Errorf("the load of %v must go on for %v after the spike and the %v of --settle, or no recovery can show: run for longer",
+			normal.For, minLoadAfterSpike, c.Settle)
 	}
 	return nil
-}
-
-// checkSpikesAreJudged refuses an SLO that says nothing of the recovery from a spike.  A spike suspends the
-// test for a growing backlog, so a service that never recovers would pass.
-func (c *Config) checkSpikesAreJudged() error {
-	for i, s := range c.spikes {
-		phase := "after " + spikeLabel(i)
-		judgesSpike := func(condition report.Condition) bool {
-			return condition.Figure() == "recovery" || namesPhase(condition, phase)
-		}
-		if !slices.ContainsFunc(c.slo, judgesSpike) {
-			return fmt.Errorf("--spike %s needs a condition on recovery or on [%s], because the service need not keep up with it: "+
-				"give one such as --slo 'recovery<%v,errors[after spike]=0'", s, phase, s.length+max(c.Settle, time.Second))
-		}
-	}
-	return nil
-}
-
-// namesPhase reports whether a condition has brackets, and these select the phase.
-func namesPhase(condition report.Condition, phase string) bool {
-	slo := report.SLO{condition}
-	coversWholeRun := slo.CheckPhases(nil) == nil
-	return !coversWholeRun && slo.CheckPhases([]string{phase}) == nil
 }
 
 // offeredSteps returns the steps of --rate, with the spikes as steps of their own.

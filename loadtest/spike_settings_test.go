@@ -34,14 +34,12 @@ func TestBadSpikes(t *testing.T) {
 		{spikes("2000@0s+5s"), "the start must be"},
 		{spikes("2000@10s+0s"), "the duration must be"},
 		{spikes("2000@33s+5s"), "run for longer"},
+		{spikes("2000@30s+5001ms"), "must go on for 3s after the spike and the 2s of --settle"},
 		{spikes("2000@2000000h+2000000h"), "run for longer"},
 		{spikes("500@14s+2s", "2000@10s+5s"), "--spike 500@14s+2s overlaps --spike 2000@10s+5s"},
 		{func(s *Settings) { s.Rate = "" }, "give the normal rate with --rate"},
 		{func(s *Settings) { s.Rate = "fast" }, `--rate has "fast"`},
 		{func(s *Settings) { s.Rate = "100:20s,200:20s" }, "steps in --rate"},
-		{func(s *Settings) { s.SLO = "" }, "needs a condition on recovery or on [after spike]"},
-		{func(s *Settings) { s.SLO = "errors<50%,p99[during spike]<1s" }, "needs a condition on recovery"},
-		{func(s *Settings) { s.Spike, s.SLO = append(s.Spike, "500@20s+1s"), "errors[after spike #2]=0" }, "--spike 2000@10s+5s needs"},
 	} {
 		s := spikeSettings()
 		test.change(&s)
@@ -60,6 +58,15 @@ func TestCapacityRefusesSpikes(t *testing.T) {
 	}
 	if err := new(CapacityOptions).Check(c); err == nil || !strings.Contains(err.Error(), "has no spikes") {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestSpikeNeedsThreeSecondsOfLoadAndNoSLO(t *testing.T) {
+	t.Parallel()
+	s := spikeSettings()
+	s.Spike, s.SLO = []string{"2000@30s+5s"}, ""
+	if _, err := s.Config(asText); err != nil {
+		t.Error(err)
 	}
 }
 
@@ -114,7 +121,7 @@ func TestDamagedSpikesAreRefusedOrRoundTrip(t *testing.T) {
 
 func TestSpikesInAScenario(t *testing.T) {
 	t.Parallel()
-	s, err := scenarioOf(t, "target: PYRONAME:shop\nrate: 20\nslo: errors[after]=0\nspike:\n- 200@2s+1s\n- 300@5s+1s\n")
+	s, err := scenarioOf(t, "target: PYRONAME:shop\nrate: 20\nslo: errors[after]=0\nspike:\n- 200@2s+1s\n- 300@4s+1s\n")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -122,7 +129,7 @@ func TestSpikesInAScenario(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := fmt.Sprint(c.load().Steps); got != "[{20 2s} {200 1s} {20 2s} {300 1s} {20 4s}]" {
+	if got := fmt.Sprint(c.load().Steps); got != "[{20 2s} {200 1s} {20 1s} {300 1s} {20 5s}]" {
 		t.Errorf("got the steps %s", got)
 	}
 }

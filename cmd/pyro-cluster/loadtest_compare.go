@@ -20,7 +20,8 @@ func newLoadtestCompare(e *env.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "compare A.json... [vs] B.json...",
 		Short: "Show the significant differences between runs",
-		Long: `compare compares B with A, phase by phase, and exits with 1 if B has a regression.
+		Long: `compare compares B with A, phase by phase, and exits with 1 if B has a regression. It begins with the verdict and the metrics that
+decide it. The runs must have the same load and faults. With --rate, their --callers may differ if no call waited for a caller.
 
 Give several runs for each side, preferably three or more, and separate the sides by "vs". A difference then counts only if it exceeds the
 variation between runs (a t-test at the 1% level). With one run for each side, a difference must be statistically significant within these two runs
@@ -28,7 +29,7 @@ variation between runs (a t-test at the 1% level). With one run for each side, a
 each side's runs.
 
 A metric is reported as "same" only if the runs show that the two sides are close. If the runs vary too much to tell, it is "inconclusive". A p99
-based on fewer than 400 calls is "not judged", unless it clearly differs. With --strict, "inconclusive" and "not judged" count as failures.
+based on fewer than 400 calls is "not judged", and so is a p50 based on fewer than 8. With --strict, "inconclusive" and "not judged" count as failures.
 
 B also counts as worse if it was cut short, for example by a crash, and A was not. A metric from a run that was cut short is never reported as "same".`,
 		Example: `  pyro-cluster loadtest compare old-*.json vs new-*.json
@@ -76,23 +77,19 @@ func compareReports(e *env.Env, w io.Writer, a, b []*report.Report, strict bool)
 	if err != nil {
 		return err
 	}
-	var worse, undecided, reasons []string
-	for _, d := range differences {
-		switch name := fmt.Sprintf("%s of %q", d.Figure, cmp.Or(d.Phase, "whole run")); {
-		case d.Verdict == report.Worse:
-			worse = append(worse, name)
-		case strict && !d.Verdict.Decided():
-			undecided = append(undecided, name)
-		}
+	deciding := report.Deciding(differences)
+	var reason string
+	switch {
+	case report.AnyWorse(deciding):
+		reason = "worse in B: "
+	case strict && len(deciding) > 0 && !deciding[0].Verdict.Decided():
+		reason = "cannot tell: "
+	default:
+		return nil
 	}
-	if len(worse) > 0 {
-		reasons = append(reasons, "worse in B: "+strings.Join(worse, ", "))
+	var names []string
+	for _, d := range deciding {
+		names = append(names, fmt.Sprintf("%s of %q", d.Figure, cmp.Or(d.Phase, "whole run")))
 	}
-	if len(undecided) > 0 {
-		reasons = append(reasons, "cannot tell: "+strings.Join(undecided, ", "))
-	}
-	if len(reasons) > 0 {
-		return env.Fail(env.ExitFailed, errors.New(strings.Join(reasons, "; ")), "")
-	}
-	return nil
+	return env.Fail(env.ExitFailed, errors.New(reason+strings.Join(names, ", ")), "")
 }

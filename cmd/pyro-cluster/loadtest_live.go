@@ -51,7 +51,7 @@ type live struct {
 type figures struct {
 	length  float64 // seconds
 	good    int64
-	latency *hdrhistogram.PackedHistogram // nil: no successful call
+	latency *hdrhistogram.PackedHistogram // nil: no call succeeded or timed out
 }
 
 func (f *figures) add(i report.Interval) {

@@ -22,7 +22,7 @@ func serveLoadReport(t *testing.T, rate int) (base string) {
 	t.Helper()
 	page := filepath.Join(t.TempDir(), "report.html")
 	out, _ := exec.CommandContext(t.Context(), e2e.Program(t), "loadtest", "run", "--spawn", "nodes=1,replicas=1", "--work", "add=4,lookup",
-		"--rate", fmt.Sprint(rate), "--spike", fmt.Sprint(2*rate, "@2s+1s"), "--duration", "6s", "--warmup", "0s", "--settle", "1s",
+		"--rate", fmt.Sprint(rate), "--spike", fmt.Sprint(2*rate, "@2s+1s"), "--duration", "7s", "--warmup", "0s", "--settle", "1s",
 		"--slo", "errors[after spike]=0", "--html", page).CombinedOutput() // a busy machine may fail the run, which still has a report
 	t.Logf("%s", out)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { http.ServeFile(w, r, page) }))

@@ -112,7 +112,8 @@ func (r *Report) Goodput(deadline time.Duration) (float64, error) {
 	// The histogram has no cumulative counts, but its quantiles ascend.
 	calls := int(h.TotalCount())
 	inTime := sort.Search(calls, func(i int) bool { return h.ValueAtPercentile(100*float64(i+1)/float64(calls)) > int64(deadline) })
-	return min(float64(inTime)/r.Load.DurationS, r.Total.Rate), nil
+	succeeded := min(int64(inTime), r.Total.Good) // a timeout may be shorter than the deadline
+	return min(float64(succeeded)/r.Load.DurationS, r.Total.Rate), nil
 }
 
 // String returns the result of the trial in one line.

@@ -71,7 +71,8 @@ func margin(figure string) float64 {
 //
 // It returns an error that names the difference if the runs differ in the kind of target, the load
 // with its length and workloads, the contract, the serializer or the faults.  Seed, clients,
-// machine and versions may differ, but figures from two machines also compare the machines.
+// machine and versions may differ, but figures from two machines also compare the machines.  The callers
+// of an open loop may differ if no call waited for one.
 //
 // Two single runs cannot show how much runs vary, so rate and p50 have a margin of 10 %, and p99 one of
 // 25 %.  B differs if it is beyond the margin at a significance level of 1 %.  It is the same if it is
@@ -81,8 +82,8 @@ func margin(figure string) float64 {
 //   - rate is tested with Student's t, on up to 20 successive parts of the phase.  With fewer than 5
 //     intervals on a side it is not judged.
 //   - p50 and p99 are tested on the whole histograms, with Fisher's exact test of the calls above a
-//     limit.  Slow calls that come in a burst count as one.  Unless it differs, a p99 is not judged with
-//     fewer than 400 successful calls on a side, and a p50 with fewer than 8.
+//     limit.  Slow calls that come in a burst count as one.  A p99 is not judged with
+//     fewer than 400 calls on a side, and a p50 with fewer than 8.
 //   - errors is the share of failed calls.  B differs if the shares are more than 3 standard
 //     deviations apart (a pooled two-proportion test, which assumes that calls fail
 //     independently), by more than a factor of 1.5 or 5 percentage points, and if the side with more has at
@@ -99,10 +100,10 @@ func margin(figure string) float64 {
 // For a script, p50, p99 and errors are also
 // compared for each task, and one more wrong answer or failed check is worse.
 //
-// B is worse in the figure "failed-runs" if it alone was cut short, or failed for another reason than its
-// SLO or its rate.  If either side was cut short, no other figure is the same or better.
+// B is worse in the figure "failed-runs" if it alone was cut short, or failed by a problem that its
+// figures do not show.  If either side was cut short, no other figure is the same or better.
 func Compare(a, b *Report) ([]Difference, error) {
-	if err := sameKind(a, b, "A", "B"); err != nil {
+	if err := cmp.Or(sameKind(a, b, "A", "B"), checkCallers([]*Report{a, b})); err != nil {
 		return nil, fmt.Errorf("report: compare: %w", err)
 	}
 	runA, errA := newComparedRun(a)
@@ -110,6 +111,7 @@ func Compare(a, b *Report) ([]Difference, error) {
 	if err := errors.Join(errA, errB); err != nil {
 		return nil, fmt.Errorf("report: compare: %w", err)
 	}
+	dropRepeatedSpans([]*comparedRun{runA, runB})
 	var found []Difference
 	for _, s := range runA.spans {
 		if other, isMatched := runB.find(s.key); isMatched {
@@ -140,12 +142,8 @@ func sameKind(a, b *Report, nameA, nameB string) error {
 			return fmt.Errorf("schema is %q, want %q", r.Schema, Schema)
 		}
 	}
-	if a.Generator.Saturated || b.Generator.Saturated {
-		name := nameA
-		if b.Generator.Saturated {
-			name = nameB
-		}
-		return fmt.Errorf("the generator was saturated in %s, so its figures are not the target's: repeat it with more --processes, or a lower --rate", name)
+	if err := cmp.Or(b.checkFigures(nameB), a.checkFigures(nameA)); err != nil {
+		return err
 	}
 	faultsA, faultsB := faultSpecs(a), faultSpecs(b)
 	if a.CutShort || b.CutShort { // a report has only the faults that have begun
@@ -168,9 +166,36 @@ func sameKind(a, b *Report, nameA, nameB string) error {
 	return nil
 }
 
+// checkFigures returns an error if the figures of a run cannot be compared with any others.
+func (r *Report) checkFigures(name string) error {
+	switch {
+	case r.Generator.Saturated:
+		return fmt.Errorf("the generator was saturated in %s, so its figures are not the target's: repeat it with more --processes, or a lower --rate", name)
+	case r.omitsTimeouts():
+		return fmt.Errorf("calls timed out in %s, and the release that recorded it left them out of the latency: repeat the run with this release", name)
+	}
+	return nil
+}
+
+// checkCallers returns an error if runs differ in their callers, and one had too few.  Callers that an open
+// loop has to spare do not affect its figures.
+func checkCallers(runs []*Report) error {
+	for _, r := range runs {
+		other := slices.IndexFunc(runs, func(o *Report) bool { return o.Load.Callers != r.Load.Callers })
+		if r.Generator.Waited > 0 && other >= 0 {
+			return fmt.Errorf("calls waited for a free caller in a run with --callers %d, and another run has --callers %d: repeat the first with --callers %d",
+				r.Load.Callers, runs[other].Load.Callers, r.Generator.NeededCallers)
+		}
+	}
+	return nil
+}
+
 // essence describes the settings of a load that must match for a comparison.
 func (l Load) essence() string {
 	l.WarmupS, l.Clients = 0, nil
+	if l.Mode == "open" {
+		l.Callers = 0 // see checkCallers
+	}
 	return l.describe() + "; " + seconds(l.DurationS)
 }
 

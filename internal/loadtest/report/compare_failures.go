@@ -26,7 +26,7 @@ func withFailedRuns(found []Difference, a, b []*Report) []Difference {
 	return append(found, failed)
 }
 
-// countFailed counts the runs that have failed for another reason than their SLO or their rate.  Those two
+// countFailed counts the runs that have failed by a problem of their own.  The other causes, such as the SLO,
 // follow from the figures, whose comparison allows for noise.
 func countFailed(runs []*Report) (failed float64) {
 	for _, r := range runs {

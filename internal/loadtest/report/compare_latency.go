@@ -18,8 +18,8 @@ const (
 
 // distribution has the latencies of a phase, in nanoseconds.
 type distribution struct {
-	all   *hdrhistogram.PackedHistogram   // nil if no call succeeded
-	spans []*hdrhistogram.PackedHistogram // one histogram for each span with a successful call
+	all   *hdrhistogram.PackedHistogram   // nil if no call has a latency
+	spans []*hdrhistogram.PackedHistogram // one histogram for each span with such a call
 }
 
 // distributionOf merges the histograms of the intervals.
@@ -118,8 +118,7 @@ var quantileFigures = map[string]float64{"p50": 0.5, "p99": 0.99}
 // compareQuantiles sets the verdict of d, which holds a latency quantile of two runs.
 func compareQuantiles(d Difference, a, b distribution) Difference {
 	q, margin := quantileFigures[d.Figure], margin(d.Figure)
-	tooFew := tooFewCalls(q, a, b)
-	if a.calls() == 0 || b.calls() == 0 {
+	if tooFew := tooFewCalls(q, a, b); tooFew != "" {
 		d.Verdict, d.Reason = NotKnown, tooFew
 		return d
 	}
@@ -132,8 +131,6 @@ func compareQuantiles(d Difference, a, b distribution) Difference {
 		d.Verdict = Worse
 	case a.exceeds(b, q, margin):
 		d.Verdict = Better
-	case tooFew != "":
-		d.Verdict, d.Reason = NotKnown, tooFew
 	case boundsAreClose && d.isWithinMargin():
 		d.Verdict = Same
 	default:
@@ -142,7 +139,7 @@ func compareQuantiles(d Difference, a, b distribution) Difference {
 	return d
 }
 
-// tooFewCalls returns why two runs cannot show that a quantile is the same, or "".
+// tooFewCalls returns why a quantile of two sides cannot be compared, or "".
 func tooFewCalls(q float64, a, b distribution) string {
 	needed := math.Round(minCallsAbove / (1 - q))
 	side, calls := "A", a.calls()
@@ -152,5 +149,5 @@ func tooFewCalls(q float64, a, b distribution) string {
 	if calls >= needed {
 		return ""
 	}
-	return fmt.Sprintf("%s has %.0f of at least %.0f successful calls", side, calls, needed)
+	return fmt.Sprintf("%s has %.0f of at least %.0f calls", side, calls, needed)
 }

@@ -21,7 +21,7 @@ import (
 //
 // A few slow calls can decide the p99 or the gap of each run, so runs may agree by chance.  A difference
 // in p50, p99 or an undisturbed gap must therefore also be significant in the pooled calls of each side,
-// and "same" needs as many of them as [Compare] does.
+// and a percentile needs as many of them as in [Compare].
 //
 // Errors are compared as by [Compare], with the calls of each side's runs pooled.  For twice, lost and
 // phantom the worst run of each side counts, without tolerance.
@@ -32,9 +32,7 @@ func CompareRuns(a, b []*Report) ([]Difference, error) {
 	case len(a) == 1 && len(b) == 1:
 		return Compare(a[0], b[0])
 	}
-	var order []metric
 	var sides [2][]*comparedRun
-	values := map[metric]*[2][]float64{} // index 0 is side A, and 1 is side B
 	for side, runs := range [][]*Report{a, b} {
 		for i, r := range runs {
 			name := fmt.Sprintf("run %d of %c", i+1, 'A'+side)
@@ -52,6 +50,17 @@ func CompareRuns(a, b []*Report) ([]Difference, error) {
 				return nil, fmt.Errorf("report: compare: %s: %w", name, err)
 			}
 			sides[side] = append(sides[side], run)
+		}
+	}
+	if err := checkCallers(slices.Concat(a, b)); err != nil {
+		return nil, fmt.Errorf("report: compare: %w", err)
+	}
+	dropRepeatedSpans(slices.Concat(sides[:]...))
+
+	var order []metric
+	values := map[metric]*[2][]float64{} // index 0 is side A, and 1 is side B
+	for side, runs := range sides {
+		for _, run := range runs {
 			run.eachMetric(func(m metric, v float64) {
 				if values[m] == nil {
 					order = append(order, m)
@@ -90,7 +99,7 @@ func (r *comparedRun) eachMetric(visit func(metric, float64)) {
 			return metric{p.key, figure, resolution}
 		}
 		visit(of("rate", 0.1), p.Rate)
-		if p.Good > 0 {
+		if p.Good > 0 || p.Latency.Count > 0 { // the latter if all calls have timed out
 			visit(of("p50", 1), p.Latency.P50)
 			visit(of("p99", 1), p.Latency.P99)
 		}
@@ -131,7 +140,7 @@ func (m metric) parts(runs []*comparedRun) [][]Interval {
 // confirmed withdraws the verdict of d if the pooled calls of each side do not support it.
 func (m metric) confirmed(d Difference, a, b []*comparedRun) Difference {
 	spansA, spansB := m.parts(a), m.parts(b)
-	if !d.Verdict.Decided() || len(spansA) == 0 || len(spansB) == 0 {
+	if d.Verdict == OnlyOne || d.Verdict == NotKnown || len(spansA) == 0 || len(spansB) == 0 {
 		return d
 	}
 	if q, isQuantile := quantileFigures[m.figure]; isQuantile {
@@ -151,9 +160,9 @@ func confirmedQuantile(d Difference, q float64, spansA, spansB [][]Interval) Dif
 		return d // without histograms, the variation between the runs is all that is known
 	}
 	switch tooFew := tooFewCalls(q, a, b); {
-	case d.Verdict == Worse && b.exceeds(a, q, 1), d.Verdict == Better && a.exceeds(b, q, 1):
 	case tooFew != "":
 		d.Verdict, d.Reason = NotKnown, tooFew
+	case d.Verdict == Worse && b.exceeds(a, q, 1), d.Verdict == Better && a.exceeds(b, q, 1):
 	case d.Verdict != Same:
 		d.Verdict = Inconclusive
 	}

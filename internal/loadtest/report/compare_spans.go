@@ -49,6 +49,30 @@ func newComparedRun(r *Report) (*comparedRun, error) {
 	return run, nil
 }
 
+// dropRepeatedSpans keeps one name for a time that has several in every run.  The time after overlapping
+// faults is a span of each, and would count as several differences.
+func dropRepeatedSpans(runs []*comparedRun) {
+	repeats := func(key, first spanKey) bool {
+		return !slices.ContainsFunc(runs, func(r *comparedRun) bool {
+			s, isPresent := r.find(key)
+			other, hasFirst := r.find(first)
+			return isPresent && !(hasFirst && s.From == other.From && s.To == other.To)
+		})
+	}
+	repeated := map[spanKey]bool{}
+	for _, r := range runs {
+		for _, s := range r.spans {
+			// The names decide which span stays, since the order of simultaneous faults varies.
+			repeated[s.key] = slices.ContainsFunc(r.spans, func(first comparedSpan) bool {
+				return first.From == s.From && first.Name < s.Name && repeats(s.key, first.key)
+			})
+		}
+	}
+	for _, r := range runs {
+		r.spans = slices.DeleteFunc(r.spans, func(s comparedSpan) bool { return repeated[s.key] })
+	}
+}
+
 // find returns the span that matches one of another run.
 func (r *comparedRun) find(key spanKey) (s comparedSpan, found bool) {
 	i := slices.IndexFunc(r.spans, func(s comparedSpan) bool { return s.key == key })

@@ -84,7 +84,7 @@ func TestCompareRules(t *testing.T) {
 				b.Intervals[i].GapMS = 500
 			}
 		}, Worse, ""},
-		{"too few calls", "p99", func(a, b *Report) { b.Intervals = b.Intervals[:1] }, NotKnown, "B has 200 of at least 400 successful calls"},
+		{"too few calls", "p99", func(a, b *Report) { b.Intervals = b.Intervals[:1] }, NotKnown, "B has 200 of at least 400 calls"},
 		{"a damaged histogram", "p99", func(a, b *Report) { a.Intervals[3].Latency.Histogram = "x" }, NotKnown, "a histogram is missing or damaged in A"},
 		{"a fifth less throughput", "rate", func(a, b *Report) { b.Phases[0].Rate *= 0.8 }, Worse, ""},
 		{"a gap a little longer", "gap", func(a, b *Report) { a.Phases[0].GapMS, b.Phases[0].GapMS = 10, 90 }, Same, ""},
@@ -184,7 +184,7 @@ func TestCompareRefuses(t *testing.T) {
 		change func(r *Report)
 		want   string
 	}{
-		{"callers", func(r *Report) { r.Load.Callers++ }, "load"},
+		{"too few callers", func(r *Report) { r.Load.Callers, r.Generator.Waited = 8, 1 }, "calls waited for a free caller in a run with --callers 8"},
 		{"works", func(r *Report) { r.Load.Works = []string{"other"} }, "load"},
 		{"length", func(r *Report) { r.Load.DurationS++ }, "load"},
 		{"target", func(r *Report) { r.Target.Kind = "object" }, "kind of target"},
@@ -197,6 +197,56 @@ func TestCompareRefuses(t *testing.T) {
 		if _, err := Compare(a, b); err == nil || !strings.Contains(err.Error(), test.want) || strings.Contains(err.Error(), "\n") {
 			t.Errorf("%s: got %v, want one line with %q", test.name, err, test.want)
 		}
+	}
+}
+
+func TestCompareAcceptsSpareCallersOfAnOpenLoop(t *testing.T) {
+	t.Parallel()
+	a, b := oneStage(1, 1).report(), oneStage(2, 1).report()
+	b.Load.Callers *= 2
+	compare(t, a, b)
+	a.Load.Mode, b.Load.Mode = "closed", "closed"
+	if _, err := Compare(a, b); err == nil || !strings.Contains(err.Error(), "128 callers") {
+		t.Errorf("closed loops: got %v", err)
+	}
+}
+
+func TestCompareRefusesAnOldReportWithTimeouts(t *testing.T) {
+	t.Parallel()
+	saved, err := os.ReadFile("testdata/releases/0db26533.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for kind, isRefused := range map[string]bool{"unknown: timed out": true, "unknown: cut off": true, "raised ValueError": false} {
+		old, err := Read(bytes.NewReader(saved))
+		if err != nil {
+			t.Fatal(err)
+		}
+		old.Total.Errors[kind] = 1
+		recent := *old
+		recent.Load.TimeoutS = 10
+		if _, err := Compare(old, &recent); (err != nil) != isRefused || (isRefused && !strings.Contains(err.Error(), "calls timed out in A")) {
+			t.Errorf("%s: got %v", kind, err)
+		}
+	}
+}
+
+func TestComparisonBeginsWithWhatDecidesIt(t *testing.T) {
+	t.Parallel()
+	r := &Report{}
+	var text bytes.Buffer
+	err := WriteComparison(&text, r, r, []Difference{
+		{Phase: "before", Figure: "rate", A: 10, B: 10, Verdict: Same},
+		{Phase: "before", Figure: "p50", A: 10, B: 20, Verdict: Worse},
+		{Phase: "during", Figure: "p50", A: 10, B: 90, Verdict: Worse},
+		{Phase: "during", Figure: "p99", A: 90, B: 10, Verdict: Better},
+	})
+	blocks := strings.Split(text.String(), "\n\n")
+	if err != nil || !strings.HasPrefix(blocks[0], "B is WORSE than A in 2 of 4 figures") {
+		t.Fatalf("got %v, %s", err, &text)
+	}
+	if rows := strings.Split(blocks[1], "\n")[1:]; len(rows) != 1 || !strings.HasPrefix(rows[0], "during  p50") {
+		t.Errorf("got the deciding rows %q", rows)
 	}
 }
 

@@ -1,13 +1,16 @@
 package report
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
+	"math"
+	"slices"
 	"strings"
 )
 
-// WriteComparison writes the result of Compare as a table with a conclusion.
+// WriteComparison writes the result of Compare: the verdict, the figures that decide it, and then all figures.
 func WriteComparison(w io.Writer, a, b *Report, d []Difference) error {
 	if a == nil || b == nil {
 		return errors.New("report: write a comparison: a report is missing")
@@ -18,50 +21,105 @@ func WriteComparison(w io.Writer, a, b *Report, d []Difference) error {
 // WriteRunsComparison is [WriteComparison] for the result of [CompareRuns].
 func WriteRunsComparison(w io.Writer, a, b []*Report, d []Difference) error {
 	var text strings.Builder
+	writeWrapped(&text, "", summary(d))
+	if deciding := Deciding(d); len(deciding) > 0 {
+		writeDifferences(&text, deciding)
+	}
+	if AnyWorse(d) && len(a) == 1 && len(b) == 1 {
+		text.WriteByte('\n')
+		writeWrapped(&text, "", "One run of each side also compares how busy the machine was. To rule that out, make three of each in alternation.")
+	}
+	text.WriteByte('\n')
+	writeSides(&text, a, b)
+	writeDifferences(&text, d)
+	writeWhyUndecided(&text, d)
+	_, err := io.WriteString(w, text.String())
+	return err
+}
+
+// Deciding returns the few differences that decide a comparison.  These are the worse ones, or else the
+// undecided ones, or else the better ones.  Of those with the same figure, it keeps the one that differs most.
+func Deciding(all []Difference) []Difference {
+	for _, decides := range []func(Verdict) bool{
+		func(v Verdict) bool { return v == Worse },
+		func(v Verdict) bool { return !v.Decided() },
+		func(v Verdict) bool { return v == Better },
+	} {
+		var deciding []Difference
+		for _, d := range all {
+			switch i := slices.IndexFunc(deciding, func(o Difference) bool { return o.Figure == d.Figure }); {
+			case !decides(d.Verdict):
+			case i < 0:
+				deciding = append(deciding, d)
+			case d.differsMoreThan(deciding[i]):
+				deciding[i] = d
+			}
+		}
+		if len(deciding) > 0 {
+			return deciding
+		}
+	}
+	return nil
+}
+
+// differsMoreThan compares two differences of one figure by their ratios, and then by their sizes.
+func (d Difference) differsMoreThan(other Difference) bool {
+	ratio := func(d Difference) float64 { return max(d.A, d.B) / min(d.A, d.B) } // NaN, the lowest, if both are 0
+	return cmp.Or(cmp.Compare(ratio(d), ratio(other)), cmp.Compare(math.Abs(d.B-d.A), math.Abs(other.B-other.A))) > 0
+}
+
+func writeSides(text *strings.Builder, a, b []*Report) {
 	for side, runs := range [][]*Report{a, b} {
 		for _, r := range runs {
-			writeWrapped(&text, fmt.Sprintf("%c  ", 'A'+side), plain(fmt.Sprintf("%s, started %s, pyro-cluster %s, %s",
+			writeWrapped(text, fmt.Sprintf("%c  ", 'A'+side), plain(fmt.Sprintf("%s, started %s, pyro-cluster %s, %s",
 				r.title(), r.Started.Format("2006-01-02 15:04:05 MST"), r.Environment.Version, r.Environment.CPU)))
 			for _, problem := range r.Problems {
-				writeLines(&text, "   problem: ", problem)
+				writeLines(text, "   problem: ", problem)
 			}
 		}
 	}
 	if len(a) > 0 && len(b) > 0 && a[0].Load.clients() != b[0].Load.clients() {
-		writeWrapped(&text, "", plain(fmt.Sprintf("clients: %s in A, %s in B", a[0].Load.clients(), b[0].Load.clients())))
+		writeWrapped(text, "", plain(fmt.Sprintf("clients: %s in A, %s in B", a[0].Load.clients(), b[0].Load.clients())))
 	}
-	text.WriteByte('\n')
+}
+
+func writeDifferences(text *strings.Builder, all []Difference) {
 	t := table{left: 2}
 	t.add("phase", "figure", "A", "spread", "B", "spread", "change", "verdict")
-	numbers := make(map[Verdict]int)
-	var reasons []string
-	notJudged := make(map[string][]string) // figures by reason
-	for _, v := range d {
-		numbers[v.Verdict]++
-		phase := v.Phase
-		if phase == "" {
-			phase = "(whole run)"
-		}
-		if v.Reason != "" {
-			if len(notJudged[v.Reason]) == 0 {
-				reasons = append(reasons, v.Reason)
-			}
-			notJudged[v.Reason] = append(notJudged[v.Reason], plain(phase)+" "+v.Figure)
-		}
-		t.add(plain(phase), v.Figure, v.format(v.A), v.format(v.SpreadA), v.format(v.B), v.format(v.SpreadB), v.change(), v.word())
+	for _, d := range all {
+		t.add(d.phaseCell(), d.Figure, d.format(d.A), d.format(d.SpreadA), d.format(d.B), d.format(d.SpreadB), d.change(), d.word())
 	}
-	t.write(&text, "")
 	text.WriteByte('\n')
-	for _, reason := range reasons {
-		writeWrapped(&text, "", fmt.Sprintf("%s, as %s: %s.", NotKnown, reason, strings.Join(notJudged[reason], ", ")))
-	}
-	if numbers[Inconclusive] > 0 {
-		writeWrapped(&text, "", "inconclusive: the figure varies too much, or too few calls decide it. Make more runs, or longer ones.")
-	}
-	writeWrapped(&text, "", summary(numbers))
-	_, err := io.WriteString(w, text.String())
-	return err
+	t.write(text, "")
 }
+
+func writeWhyUndecided(text *strings.Builder, all []Difference) {
+	var reasons, lines []string
+	notJudged := make(map[string][]string) // figures by reason
+	for _, d := range all {
+		if d.Reason == "" {
+			continue
+		}
+		if len(notJudged[d.Reason]) == 0 {
+			reasons = append(reasons, d.Reason)
+		}
+		notJudged[d.Reason] = append(notJudged[d.Reason], d.phaseCell()+" "+d.Figure)
+	}
+	for _, reason := range reasons {
+		lines = append(lines, fmt.Sprintf("%s, as %s: %s.", NotKnown, reason, strings.Join(notJudged[reason], ", ")))
+	}
+	if slices.ContainsFunc(all, func(d Difference) bool { return d.Verdict == Inconclusive }) {
+		lines = append(lines, "inconclusive: the figure varies too much, or too few calls decide it. Make more runs, or longer ones.")
+	}
+	if len(lines) > 0 {
+		text.WriteByte('\n')
+	}
+	for _, line := range lines {
+		writeWrapped(text, "", line)
+	}
+}
+
+func (d Difference) phaseCell() string { return plain(cmp.Or(d.Phase, "(whole run)")) }
 
 // word returns the verdict for display, with "worse" in capitals.
 func (d Difference) word() string {
@@ -92,16 +150,21 @@ func (d Difference) change() string {
 	return fmt.Sprintf("%+.1f%%", (d.B-d.A)/d.A*100)
 }
 
-func summary(numbers map[Verdict]int) string {
+// summary returns the verdict of a comparison.
+func summary(all []Difference) string {
+	numbers := make(map[Verdict]int)
+	for _, d := range all {
+		numbers[d.Verdict]++
+	}
 	text := "B is not worse than A"
 	undecided := numbers[Inconclusive] + numbers[NotKnown] + numbers[OnlyOne]
 	switch {
 	case numbers[Worse] > 0:
-		text = fmt.Sprintf("B is WORSE than A in %d of %d figures", numbers[Worse], total(numbers))
+		text = fmt.Sprintf("B is WORSE than A in %d of %d figures", numbers[Worse], len(all))
 	case numbers[Same]+numbers[Better]+numbers[Inconclusive] == 0:
 		text = "nothing could be compared"
 	case undecided > 0:
-		text = fmt.Sprintf("CANNOT TELL whether B is worse than A in %d of %d figures", undecided, total(numbers))
+		text = fmt.Sprintf("CANNOT TELL whether B is worse than A in %d of %d figures", undecided, len(all))
 	}
 	var parts []string
 	for _, v := range []Verdict{Better, Same, Inconclusive, NotKnown, OnlyOne} {
@@ -113,12 +176,4 @@ func summary(numbers map[Verdict]int) string {
 		text += ": " + strings.Join(parts, ", ")
 	}
 	return text
-}
-
-func total(numbers map[Verdict]int) int {
-	n := 0
-	for _, v := range numbers {
-		n += v
-	}
-	return n
 }

@@ -26,8 +26,9 @@ import (
 // Faults that several generators report are kept once.  All generators must have their spikes at the same
 // times, and a spike lasts from its earliest start to its latest end.
 // Environment, command, seed and start are those of the first report.  Baselines are
-// left out, as they ran on the generators one by one.  The conditions of the SLO are evaluated anew
-// for the sum.  The sum is OK if they hold and no generator had a problem that failed its run.
+// left out, as they ran on the generators one by one.  The conditions of the SLO, the failed calls that
+// none of them covers, and the recovery from spikes are evaluated anew for the sum.  The sum is OK if it passes
+// these, and no generator had another problem that failed its run.
 //
 // Stored data: a report of a release up to 0.8 counts as failed by a problem if it is not OK and has one.
 func Merge(reports ...*Report) (*Report, error) {
@@ -129,6 +130,7 @@ func (m *merger) load() {
 		l.From = max(l.From, r.Load.From)
 		l.To = max(l.From, min(l.end(), r.Load.end()))
 		l.Callers += r.Load.Callers
+		l.TimeoutS = min(l.TimeoutS, r.Load.TimeoutS)
 		l.Generators += max(r.Load.Generators, 1)
 		for i, s := range r.Load.Steps {
 			l.Steps[i].Rate += s.Rate
@@ -230,7 +232,9 @@ func (m *merger) problems() {
 	baselines, unledgered := false, 0
 	for i, r := range m.reports {
 		for _, p := range r.Problems {
-			note(i, p)
+			if !isBreach(p) {
+				note(i, p)
+			}
 		}
 		for _, warning := range r.Warnings {
 			m.sum.Warnings = append(m.sum.Warnings, fmt.Sprintf("generator %d: %s", i+1, warning))
@@ -316,6 +320,7 @@ func (m *merger) sumIntervals(of func(*Report) []Interval) ([]Interval, error) {
 	first := m.reports[0]
 	parts := make([][]Counts, len(first.Intervals))
 	replies := make([]float64, len(first.Intervals))
+	lastFailedDue := make([]float64, len(first.Intervals))
 	for _, r := range m.reports {
 		for i, v := range of(r) {
 			if len(first.Intervals) == 0 {
@@ -325,6 +330,7 @@ func (m *merger) sumIntervals(of func(*Report) []Interval) ([]Interval, error) {
 				i = first.placeOf(v)
 			}
 			parts[i] = append(parts[i], v.Counts)
+			lastFailedDue[i] = max(lastFailedDue[i], v.LastFailedDue)
 			// The rate is spread over the time that the interval covers, wherever its calls count.
 			for j, overlap := range first.overlapping(v) {
 				replies[j] += float64(v.replies()) * overlap / (v.To - v.From)
@@ -334,6 +340,7 @@ func (m *merger) sumIntervals(of func(*Report) []Interval) ([]Interval, error) {
 	sum := append([]Interval{}, first.Intervals...)
 	for i := range sum {
 		v := &sum[i]
+		v.LastFailedDue = lastFailedDue[i]
 		v.OpenGapMS = nil // the first generator knows only its own
 		var err error
 		if v.Counts, err = sumCounts(parts[i]); err != nil {
@@ -433,7 +440,7 @@ func (m *merger) evaluateSLO() error {
 	for _, r := range m.reports {
 		causes = append(causes, r.causesOfFailure()...)
 	}
-	causes = slices.DeleteFunc(causes, func(cause string) bool { return cause == bySLO })
+	causes = slices.DeleteFunc(causes, followsFromCalls)
 	var slo SLO
 	for _, c := range m.sum.SLO {
 		parsed, err := ParseSLO(c.Want)

@@ -80,6 +80,9 @@ func (r *Report) shift(offset float64) {
 		for i := range intervals {
 			intervals[i].From += offset
 			intervals[i].To += offset
+			if intervals[i].LastFailedDue > 0 {
+				intervals[i].LastFailedDue += offset
+			}
 		}
 	}
 	r.Load.From += offset
@@ -136,8 +139,8 @@ func (r *Report) takePhasesOf(other *Report) error {
 	return nil
 }
 
-// yieldsSLOTo reports whether the SLO of the leading generator replaces this one's.  A generator with spikes must
-// have an SLO, but it cannot name the phases of faults that only the other injects.  So its SLO may be a subset.
+// yieldsSLOTo reports whether the SLO of the leading generator replaces this one's.  A generator with spikes
+// cannot name the phases of faults that only the other injects, so its SLO may be a subset.
 func (r *Report) yieldsSLOTo(leading *Report) bool {
 	isMissing := func(own Check) bool {
 		return !slices.ContainsFunc(leading.SLO, func(c Check) bool { return c.Want == own.Want })

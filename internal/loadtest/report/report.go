@@ -45,6 +45,8 @@ type Report struct {
 	Baselines        []Baseline   `json:"baselines"`
 	SLO              []Check      `json:"slo"`
 	// DroppedSLO are the conditions that were not judged, because a later --slo replaced them.
+	//
+	// Stored data: only reports of releases up to 0.10 have them.
 	DroppedSLO []string `json:"dropped_slo,omitempty"`
 	// Problems are reasons to distrust all or part of the run: the generator missed its rate, a
 	// ledger could not be read, or the run was cut short.
@@ -54,7 +56,7 @@ type Report struct {
 	CutShort bool     `json:"cut_short,omitempty"` // an error or a signal ended the load or the checks
 	OK       bool     `json:"ok"`                  // every Check holds, and no problem fails the run
 	// Stored data: reports of releases up to 0.8 lack FailedBy.
-	FailedBy  []string   `json:"failed_by,omitempty"` // "slo", "rate" or "problem"
+	FailedBy  []string   `json:"failed_by,omitempty"` // "slo", "errors", "spike", "rate" or "problem"
 	Intervals []Interval `json:"intervals"`
 }
 
@@ -80,18 +82,22 @@ type Target struct {
 
 // Load describes the requested load.
 type Load struct {
-	Mode        string   `json:"mode"` // "closed" or "open"
-	Callers     int      `json:"callers"`
-	Connections int      `json:"connections"` // limit per member; 0 means unlimited
-	Steps       []Step   `json:"steps"`       // empty for a closed loop
-	DurationS   float64  `json:"duration_s"`
-	WarmupS     float64  `json:"warmup_s"`
-	SettleS     float64  `json:"settle_s"` // time after a fault's end that still belongs to it
-	Seed        uint64   `json:"seed"`
-	Works       []string `json:"works"` // workloads with their weights, such as "add=3"
-	Contract    string   `json:"contract"`
-	Serializer  string   `json:"serializer"`
-	Generators  int      `json:"generators"` // 1; more after a merge
+	Mode        string  `json:"mode"` // "closed" or "open"
+	Callers     int     `json:"callers"`
+	Connections int     `json:"connections"` // limit per member; 0 means unlimited
+	Steps       []Step  `json:"steps"`       // empty for a closed loop
+	DurationS   float64 `json:"duration_s"`
+	WarmupS     float64 `json:"warmup_s"`
+	SettleS     float64 `json:"settle_s"` // time after a fault's end that still belongs to it
+	// TimeoutS is the timeout of a call.
+	//
+	// Stored data: it is 0 in reports of releases up to 0.10, whose latencies leave out the calls that timed out.
+	TimeoutS   float64  `json:"timeout_s,omitempty"`
+	Seed       uint64   `json:"seed"`
+	Works      []string `json:"works"` // workloads with their weights, such as "add=3"
+	Contract   string   `json:"contract"`
+	Serializer string   `json:"serializer"`
+	Generators int      `json:"generators"` // 1; more after a merge
 	// Clients are the libraries that made the calls, such as "python-asyncio"; none means Go's.
 	Clients []string `json:"clients,omitempty"`
 	// From and To are the span in which all generators made load.
@@ -131,7 +137,7 @@ type Generator struct {
 	GrowingWork string `json:"growing_work,omitempty"`
 }
 
-// Counts are numbers of calls, and the latency of the successful ones.
+// Counts are numbers of calls, and the latency of those that succeeded or timed out.
 type Counts struct {
 	Good    int64            `json:"good"`
 	Errors  map[string]int64 `json:"errors"` // failed calls by kind
@@ -182,6 +188,10 @@ type Interval struct {
 	Phase int     `json:"phase"` // index into Report.Phases
 	Rate  float64 `json:"rate"`
 	Counts
+	// LastFailedDue is the latest time at which one of the failed calls was due.
+	//
+	// Stored data: it is 0 in reports of releases up to 0.10.
+	LastFailedDue float64 `json:"last_failed_due_s,omitempty"`
 	// OpenGapMS is the whole length of the longest gap that was open at To.  It is nil unless a phase or
 	// the span of a fault ends there.  Merged reports lack it.
 	//

@@ -100,7 +100,7 @@ func (s simulation) report() *Report {
 		},
 		Target: Target{Kind: "spawned", Name: "nodes=3,replicas=3", Members: []string{"PYRO:a@127.0.0.1:40001", "PYRO:a@127.0.0.1:40002", "PYRO:a@127.0.0.1:40003"}},
 		Load: Load{
-			Mode: "open", Callers: 64, WarmupS: 2, Seed: s.seed, Works: []string{"add=3", "echo:1KiB=1"}, Contract: "idempotent",
+			Mode: "open", Callers: 64, WarmupS: 2, TimeoutS: 10, Seed: s.seed, Works: []string{"add=3", "echo:1KiB=1"}, Contract: "idempotent",
 			Serializer: "serpent", Generators: 1,
 		},
 	}

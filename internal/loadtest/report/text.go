@@ -78,6 +78,8 @@ func (r *Report) outcome() string {
 		return "FAILED: " + plain(failure)
 	case missed > 0:
 		return fmt.Sprintf("MISSED: %d of %d conditions of the SLO do not hold", missed, len(r.SLO))
+	case len(r.brokenRules()) > 0 && !slices.Contains(r.FailedBy, byProblem):
+		return "FAILED: " + strings.Join(r.brokenRules(), ", and ")
 	case !r.OK:
 		return "FAILED: a problem invalidates the run"
 	case len(r.SLO) == 1:
@@ -126,7 +128,9 @@ func (l Load) describe() string {
 	if l.WarmupS > 0 {
 		parts[0] += " after " + seconds(l.WarmupS) + " of warm-up"
 	}
-	parts = append(parts, display.GroupedCount(l.Callers, "caller"))
+	if l.Callers > 0 {
+		parts = append(parts, display.GroupedCount(l.Callers, "caller"))
+	}
 	if len(l.Clients) > 0 {
 		parts = append(parts, "clients "+strings.Join(l.Clients, ","))
 	}
@@ -218,10 +222,13 @@ func (c Counts) gapCell() string {
 }
 
 func (p Phase) firstGoodCell() string {
-	if p.FirstGoodMS < 0 {
-		return "never"
+	switch {
+	case p.FirstGoodMS >= 0:
+		return formatMillis(p.FirstGoodMS)
+	case p.Good > 0 || p.Rate > 0: // only calls from before the phase succeeded, or a merge does not know
+		return "-"
 	}
-	return formatMillis(p.FirstGoodMS)
+	return "never"
 }
 
 func (r *Report) textWorks(b *strings.Builder) {

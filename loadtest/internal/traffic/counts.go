@@ -27,7 +27,7 @@ func recordIn(h interface{ RecordValue(int64) error }, d time.Duration) {
 	h.RecordValue(int64(min(max(d, 0), maxLatency)))
 }
 
-// Counts are the calls that ended in a span of time, and the latency of the successful ones.
+// Counts are the calls that ended in a span of time, and their latency.
 type Counts struct {
 	// Rate is the throughput: the successful calls that ended in the span, per second.  Unlike the
 	// other fields it includes calls that were due in the warm-up.  For a phase, a workload and the
@@ -35,9 +35,11 @@ type Counts struct {
 	Rate   float64
 	Good   int64
 	Errors map[string]int64 // failed calls by kind; nil if there were none; at most 33 kinds, the last of which is "other"
-	// Hist is the latency of successful calls in nanoseconds, capped at 10 minutes.  It is never
-	// nil.  It is packed, so it takes only a few kilobytes, unlike a [hdrhistogram.Histogram].  All
-	// have the same geometry.
+	// LastFailedDue is the latest time at which one of the failed calls was due; 0 if there is none.
+	LastFailedDue time.Duration
+	// Hist is the latency in nanoseconds of the calls that succeeded or timed out, capped at 10 minutes.
+	// It is never nil.  It is packed, so it takes only a few kilobytes, unlike a
+	// [hdrhistogram.Histogram].  All have the same geometry.
 	Hist *hdrhistogram.PackedHistogram
 	// Gap is the longest outage that ended in this span.  An outage begins when a call is due,
 	// continues across failed calls, and ends with the next successful reply.  A closed loop
@@ -93,7 +95,7 @@ type Phase struct {
 	From, To time.Duration // times since the start of recording; equal if two phases began at once
 	Counts
 	// FirstGood is the time from the start of the phase to the end of the first successful call that was
-	// begun in it; negative if there was none.
+	// begun in it; negative if there was none.  In a [Record], that call may have outlasted the phase.
 	FirstGood time.Duration
 	// Stragglers are the calls that were due before the phase ended, and ended after it, by
 	// workload name.  Only the phases of a [Record] have them, and they have no rate and no gap.
@@ -120,6 +122,8 @@ type tally struct {
 	hist    *hdrhistogram.Histogram
 	gap     time.Duration
 	replies replies
+
+	lastFailedDue time.Duration
 }
 
 func newTally() tally { return tally{errors: make(map[string]int64), hist: newDense()} }
@@ -136,11 +140,11 @@ func (t *tally) counts() Counts {
 
 // clear empties the tally, and keeps its memory.
 func (t *tally) clear() {
-	if t.good > 0 {
+	if t.hist.TotalCount() > 0 {
 		t.hist.Reset()
 	}
 	clear(t.errors)
-	t.good, t.gap, t.replies = 0, 0, replies{}
+	t.good, t.gap, t.replies, t.lastFailedDue = 0, 0, replies{}, 0
 }
 
 // add adds c to the tally.
@@ -148,6 +152,7 @@ func (t *tally) add(c *Counts) {
 	t.good += c.Good
 	t.replies.add(c.replies)
 	t.gap = max(t.gap, c.Gap)
+	t.lastFailedDue = max(t.lastFailedDue, c.LastFailedDue)
 	for kind, n := range c.Errors {
 		t.errors[kind] += n
 	}
@@ -163,7 +168,8 @@ func (c *Counts) addTally(t *tally, scratch *hdrhistogram.PackedHistogram) {
 	c.replies.add(t.replies)
 	c.Gap = max(c.Gap, t.gap)
 	c.addErrors(t.errors)
-	if t.good == 0 {
+	c.LastFailedDue = max(c.LastFailedDue, t.lastFailedDue)
+	if t.hist.TotalCount() == 0 {
 		return
 	}
 	// Go through scratch: merging into a packed histogram is fast only if the destination is empty
@@ -181,6 +187,7 @@ func (c *Counts) merge(other *Counts) {
 	c.replies.add(other.replies)
 	c.Gap = max(c.Gap, other.Gap)
 	c.addErrors(other.Errors)
+	c.LastFailedDue = max(c.LastFailedDue, other.LastFailedDue)
 	c.Hist.Merge(other.Hist)
 }
 

@@ -21,6 +21,9 @@ type RecorderOptions struct {
 	// OnInterval, if not nil, gets every interval when it is over, in order, one at a time.  While
 	// it blocks no interval ends.
 	OnInterval func(Interval)
+	// TimedOut, if not nil, reports whether a call has timed out that failed in this way after this time.
+	// Such a call counts in the latency.  It is called concurrently.
+	TimedOut func(kind string, took time.Duration) bool
 }
 
 const (
@@ -231,6 +234,7 @@ func (r *Recorder) finish() {
 	}
 	now := max(0, r.cutLocked(lastCut))
 	r.over = true
+	r.collectFirstGoods()
 	stragglers := r.collectStragglers()
 	total := Phase{To: now, Counts: r.total.counts(), FirstGood: first}
 	total.Rate = total.replies.rate(0, now, r.end)
@@ -240,6 +244,17 @@ func (r *Recorder) finish() {
 		work := r.works[i].counts()
 		work.Rate = work.replies.rate(0, now, r.end)
 		r.record.Works[name] = work
+	}
+}
+
+// collectFirstGoods gives each phase its first successful call, which may have outlasted it.  All calls must have ended.
+func (r *Recorder) collectFirstGoods() {
+	for i := range r.phases {
+		first := never
+		for j := range r.shards {
+			first = earlier(first, r.shards[j].phases[i].firstGood)
+		}
+		r.phases[i].setFirstGood(first)
 	}
 }
 
@@ -300,8 +315,8 @@ func (r *Recorder) emptyShardsLocked(what cut) (now time.Duration, swapped bool,
 			s.swapLocked()
 		}
 		if what >= phaseCut {
-			first = earlier(first, s.inPhase)
-			s.from, s.inPhase = now, never
+			first = earlier(first, s.phases[len(s.phases)-1].firstGood)
+			s.phases = append(s.phases, phaseStart{from: now, firstGood: never})
 		}
 		if what >= spanCut {
 			s.endSpanLocked(now)
@@ -355,12 +370,22 @@ func (r *Recorder) addUpLocked(now time.Duration) Interval {
 func (r *Recorder) endPhaseLocked(now, first time.Duration) {
 	p := Phase{Name: r.phaseName, From: r.phaseFrom, To: now, Counts: r.phase.counts(), FirstGood: never}
 	p.Rate = p.replies.rate(p.From, p.To, r.end)
-	if first != never {
-		p.FirstGood = first - r.phaseFrom
-	}
+	p.setFirstGood(first)
 	r.phases = append(r.phases, p)
 	r.phase.clear()
 	r.phaseFrom = now
+}
+
+// setFirstGood takes the time at which the phase's first successful call ended, or never.
+func (p *Phase) setFirstGood(end time.Duration) {
+	if end != never {
+		p.FirstGood = end - p.From
+	}
+}
+
+// failure returns the outcome of a call that has failed after some time.
+func (r *Recorder) failure(kind string, took time.Duration) outcome {
+	return outcome{failure: r.kind(kind), timedOut: r.opts.TimedOut != nil && r.opts.TimedOut(kind, took)}
 }
 
 // maxKinds limits the distinct kinds of failures, since a kind may contain text from a peer.

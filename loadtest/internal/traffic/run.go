@@ -298,7 +298,7 @@ func (c *caller) call(ctx context.Context, work int, due, begin time.Duration) t
 		c.g.journal.Note(id, res.Fate)
 	}
 	if due < 0 {
-		c.recordWarmup(ctx, work, res.failure(), end)
+		c.recordWarmup(ctx, work, res.failure(), begin, end)
 		return end
 	}
 	if c.g.watchesBacklog(due) && ctx.Err() == nil {
@@ -315,7 +315,7 @@ func (c *caller) call(ctx context.Context, work int, due, begin time.Duration) t
 }
 
 // recordWarmup records a call that was due in the warm-up, if it ended after it.
-func (c *caller) recordWarmup(ctx context.Context, work int, failure string, end time.Duration) {
+func (c *caller) recordWarmup(ctx context.Context, work int, failure string, begin, end time.Duration) {
 	if end <= 0 || c.shard == nil {
 		return
 	}
@@ -325,7 +325,7 @@ func (c *caller) recordWarmup(ctx context.Context, work int, failure string, end
 		c.gap.begin(0)
 		if failure != "" {
 			c.recorded++
-			c.record(ctx, c.g.names[work], failure, 0, 0, end)
+			c.record(ctx, c.g.names[work], failure, begin, begin, end)
 			return
 		}
 		c.gap.failed()
@@ -343,7 +343,7 @@ func (c *caller) record(ctx context.Context, work int, failure string, due, begi
 	}
 	c.gap.failed()
 	if ctx.Err() == nil { // a canceled call says nothing about the target
-		c.shard.failed(work, due, c.g.rec.kind(failure))
+		c.shard.failed(work, due, end, c.g.rec.failure(failure, end-begin))
 	}
 }
 

@@ -14,8 +14,7 @@ type shard struct {
 	end     time.Duration // end of the load
 	tallies []tally       // one per workload
 	spare   []tally       // swapped with tallies at each cut, and otherwise empty
-	from    time.Duration // start of the phase
-	inPhase time.Duration // end of the first successful call that began in the phase, or never
+	phases  []phaseStart  // one for each phase so far
 	first   time.Duration // end of the first successful call, or never
 
 	spanEnds   []time.Duration
@@ -25,8 +24,23 @@ type shard struct {
 	_ [64]byte // padding against false sharing
 }
 
+// phaseStart is how a phase began.
+type phaseStart struct {
+	from      time.Duration
+	firstGood time.Duration // end of the first successful call that began in the phase, or never
+}
+
+// outcome is how a call ended.
+type outcome struct {
+	failure  string // the kind of failure; empty if the call succeeded
+	timedOut bool
+}
+
+// hasLatency reports whether the call counts in the latency.  Other failures would make a broken service look fast.
+func (o outcome) hasLatency() bool { return o.failure == "" || o.timedOut }
+
 func (s *shard) init(works int) {
-	s.inPhase, s.first = never, never
+	s.phases, s.first = []phaseStart{{firstGood: never}}, never
 	s.stragglers = map[stragglerKey]*Counts{}
 	for range works {
 		s.tallies = append(s.tallies, newTally())
@@ -42,12 +56,14 @@ func (s *shard) good(work int, begin, end, latency, gap time.Duration) {
 	t.good++
 	s.replyLocked(t, end)
 	recordIn(t.hist, latency)
-	s.addStragglerLocked(work, end-latency, latency, "")
+	s.addStragglerLocked(work, end-latency, latency, outcome{})
 	s.gapLocked(t, end, gap)
 	s.first = earlier(s.first, end)
-	if begin >= s.from {
-		s.inPhase = earlier(s.inPhase, end)
+	phase := len(s.phases) - 1
+	for phase > 0 && begin < s.phases[phase].from {
+		phase--
 	}
+	s.phases[phase].firstGood = earlier(s.phases[phase].firstGood, end)
 }
 
 // warm records a successful call that was due in the warm-up, and ended after it.
@@ -72,11 +88,16 @@ func (s *shard) replyLocked(t *tally, end time.Duration) {
 }
 
 // failed records a failed call.
-func (s *shard) failed(work int, due time.Duration, kind string) {
+func (s *shard) failed(work int, due, end time.Duration, o outcome) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.tallies[work].errors[kind]++
-	s.addStragglerLocked(work, due, 0, kind)
+	t := &s.tallies[work]
+	t.errors[o.failure]++
+	t.lastFailedDue = max(t.lastFailedDue, due)
+	if o.hasLatency() {
+		recordIn(t.hist, end-due)
+	}
+	s.addStragglerLocked(work, due, end-due, o)
 }
 
 // unanswered records a gap that is still open at the end of the run.

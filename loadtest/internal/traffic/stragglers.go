@@ -9,20 +9,21 @@ type stragglerKey struct {
 }
 
 // addStragglerLocked counts a call that ends now for each span that has ended since the call was due.
-// failure is empty if the call succeeded.
-func (s *shard) addStragglerLocked(work int, due, latency time.Duration, failure string) {
+func (s *shard) addStragglerLocked(work int, due, latency time.Duration, o outcome) {
 	for i := len(s.spanEnds) - 1; i >= 0 && due < s.spanEnds[i]; i-- {
 		key := stragglerKey{s.spanEnds[i], work}
 		if s.stragglers[key] == nil {
 			s.stragglers[key] = &Counts{Hist: newPacked()}
 		}
 		counts := s.stragglers[key]
-		if failure != "" {
-			counts.addErrors(map[string]int64{failure: 1})
-			continue
+		if o.failure == "" {
+			counts.Good++
+		} else {
+			counts.addErrors(map[string]int64{o.failure: 1})
 		}
-		counts.Good++
-		recordIn(counts.Hist, latency)
+		if o.hasLatency() {
+			recordIn(counts.Hist, latency)
+		}
 	}
 }
 
