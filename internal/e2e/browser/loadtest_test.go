@@ -74,3 +74,47 @@ func TestLoadReport(t *testing.T) {
 		})
 	}
 }
+
+func TestLoadReportShowsRecovery(t *testing.T) {
+	const (
+		// isInSight reports whether the time is in the window without scrolling sideways, and above the plots.
+		isInSight = `(() => {
+			const cell = document.querySelector("#faults td.recovery").getBoundingClientRect();
+			const table = document.querySelector("#faults .scroll").getBoundingClientRect();
+			const plot = document.getElementById("throughput").getBoundingClientRect();
+			return cell.right <= table.right && table.right <= innerWidth && cell.bottom < plot.top;
+		})()`
+		// recordTexts draws the plots again, and collects in plotTexts what fits on the canvas of the throughput.
+		recordTexts = `(() => {
+			window.plotTexts = [];
+			const fillText = CanvasRenderingContext2D.prototype.fillText;
+			CanvasRenderingContext2D.prototype.fillText = function (text, x, y) {
+				const fits = x >= 0 && x + this.measureText(text).width <= this.canvas.width;
+				if (fits && this.canvas.closest("#throughput")) plotTexts.push(text);
+				fillText.call(this, text, x, y);
+			};
+			return document.getElementById("work").dispatchEvent(new Event("change"));
+		})()`
+	)
+	browser, base := launch(t), serveLoadReport(t, 100)
+	for _, l := range []look{desk, {width: 390, height: 800, mobile: true}} {
+		t.Run(fmt.Sprint(l.width, " px"), func(t *testing.T) {
+			x := open(t, browser, base, l)
+			x.visit("/")
+			recovery := x.text("#faults td.recovery")
+			if tiles := x.text(".tiles"); !strings.Contains(tiles, "longest recovery") || !strings.Contains(tiles, recovery) {
+				t.Errorf("the tiles are %q, want the recovery time %q among them", tiles, recovery)
+			}
+			if !eval[bool](x, isInSight) {
+				t.Error("the recovery time is out of sight, or below the plots")
+			}
+			eval[bool](x, recordTexts)
+			texts := eval[[]string](x, "plotTexts") // uPlot draws after the script that has made it
+			if !slices.ContainsFunc(texts, func(text string) bool { return strings.HasPrefix(text, "1") && strings.HasSuffix(text, " "+recovery) }) {
+				t.Errorf("the plot has the texts %q, want a label with %q", texts, recovery)
+			}
+			x.shot("recovery")
+			x.clean()
+		})
+	}
+}

@@ -1,12 +1,14 @@
 package report
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"embed"
 	"encoding/base64"
 	"fmt"
 	"html/template"
 	"io"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -51,25 +53,26 @@ func asset(name string) string {
 
 // pageFuncs are the functions of the template.
 var pageFuncs = template.FuncMap{
-	"micros":    formatMicros,
-	"millis":    formatMillis,
-	"seconds":   formatSeconds,
-	"rate":      formatRate,
-	"int":       formatInt,
-	"ratio":     formatRatio,
-	"cells":     Latency.cells,
-	"taskCells": Work.taskCells,
-	"gap":       Counts.gapCell,
-	"firstGood": Phase.firstGoodCell,
-	"recovery":  Fault.recoveryCell,
-	"target":    (*Report).targetCell,
-	"took":      Replacement.tookCell,
-	"rareWorks": (*Report).noteOnRareWorks,
-	"byRate":    Search.byRate,
-	"share":     formatShare,
-	"number":    func(n int) int { return n + 1 },
-	"join":      func(s []string) string { return strings.Join(s, ", ") },
-	"date":      func(t time.Time) string { return t.Format("2006-01-02 15:04:05 MST") },
+	"micros":      formatMicros,
+	"millis":      formatMillis,
+	"seconds":     formatSeconds,
+	"rate":        formatRate,
+	"int":         formatInt,
+	"ratio":       formatRatio,
+	"cells":       Latency.cells,
+	"taskCells":   Work.taskCells,
+	"gap":         Counts.gapCell,
+	"firstGood":   Phase.firstGoodCell,
+	"recovery":    Fault.recoveryCell,
+	"unrecovered": isUnrecovered,
+	"target":      (*Report).targetCell,
+	"took":        Replacement.tookCell,
+	"rareWorks":   (*Report).noteOnRareWorks,
+	"byRate":      Search.byRate,
+	"share":       formatShare,
+	"number":      func(n int) int { return n + 1 },
+	"join":        func(s []string) string { return strings.Join(s, ", ") },
+	"date":        func(t time.Time) string { return t.Format("2006-01-02 15:04:05 MST") },
 }
 
 // frame is the data of the top and bottom of every page.
@@ -187,6 +190,9 @@ func (r *Report) tiles() []tile {
 		{Label: "longest gap", Value: latency(t.GapMS * 1e3)},
 		failed,
 	}
+	if f, ok := r.worstFault(); ok {
+		tiles = append(tiles, tile{Label: "longest recovery", Value: f.recoveryCell(), Note: faultLabel(f), Bad: isUnrecovered(f)})
+	}
 	if a := r.Attempts; a != nil && a.Retries > 0 {
 		tiles = append(tiles, tile{Label: "retries", Value: formatInt(a.Retries)})
 	}
@@ -201,6 +207,26 @@ func (r *Report) tiles() []tile {
 			tile{Label: "ran twice", Value: formatInt(l.Twice), Bad: l.Twice > 0}, tile{Label: "lost", Value: formatInt(l.Lost), Bad: l.Lost > 0})
 	}
 	return tiles
+}
+
+// worstFault returns the fault with the longest recovery time, or false if none was measured.
+func (r *Report) worstFault() (Fault, bool) {
+	measured := slices.DeleteFunc(slices.Clone(r.Faults), func(f Fault) bool { return f.RecoveryMS == nil })
+	if len(measured) == 0 {
+		return Fault{}, false
+	}
+	if i := slices.IndexFunc(measured, isUnrecovered); i >= 0 {
+		return measured[i], true
+	}
+	return slices.MaxFunc(measured, func(a, b Fault) int { return cmp.Compare(*a.RecoveryMS, *b.RecoveryMS) }), true
+}
+
+func isUnrecovered(f Fault) bool { return f.RecoveryMS != nil && *f.RecoveryMS < 0 }
+
+// faultLabel returns a fault without its times.
+func faultLabel(f Fault) string {
+	what, _, _ := strings.Cut(f.Spec, "@")
+	return what
 }
 
 func (r *Report) facts() []fact {

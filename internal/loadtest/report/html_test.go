@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/json"
+	"fmt"
 	"maps"
 	"reflect"
 	"regexp"
@@ -310,5 +311,28 @@ func TestShellCommand(t *testing.T) {
 	got := shellCommand([]string{"pyro-cluster", "", "a b", "it's", "$(x)", "p99<5ms", "--rate=5"})
 	if want := `pyro-cluster '' 'a b' 'it'\''s' '$(x)' 'p99<5ms' --rate=5`; got != want {
 		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestWriteHTMLLeadsWithTheWorstRecovery(t *testing.T) {
+	t.Parallel()
+	for _, test := range []struct {
+		recoveries []*float64
+		tile, mark string
+	}{
+		{[]*float64{new(200.0), new(1500.0), nil}, `<div><dt>longest recovery</dt><dd>1.50 s<small>kill:node2</small>`, `{"to":3.5,"text":"1.50 s","failed":false}`},
+		{[]*float64{new(1500.0), new(-1.0)}, `<div class="bad"><dt>longest recovery</dt><dd>not recovered<small>kill:node2</small>`, `"text":"not recovered","failed":true}`},
+	} {
+		r := fullSample(t)
+		r.Faults = nil
+		for i, ms := range test.recoveries {
+			r.Faults = append(r.Faults, Fault{Spec: fmt.Sprintf("kill:node%d@%[1]ds", i+1), At: float64(i + 1), Healed: -1, RecoveryMS: ms})
+		}
+		page := html(t, r)
+		for _, want := range []string{test.tile, test.mark} {
+			if !strings.Contains(page, want) {
+				t.Errorf("the page has no %s", want)
+			}
+		}
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
 )
@@ -42,10 +41,18 @@ type timeSeries struct {
 }
 
 type faultMark struct {
-	At     float64       `json:"at"`
-	Healed *float64      `json:"healed"`
-	Label  string        `json:"label"`
-	Steps  []Replacement `json:"steps,omitempty"`
+	At       float64       `json:"at"`
+	Healed   *float64      `json:"healed"`
+	Label    string        `json:"label"`
+	Steps    []Replacement `json:"steps,omitempty"`
+	Recovery *recoveryMark `json:"recovery,omitempty"` // nil if it was not measured
+}
+
+// recoveryMark is the bar from the start of a fault until the service has recovered, or the run has ended.
+type recoveryMark struct {
+	To     float64 `json:"to"`
+	Text   string  `json:"text"`
+	Failed bool    `json:"failed"`
 }
 
 type curve struct {
@@ -60,8 +67,13 @@ func (r *Report) plots() (plots, error) { return r.plotsOfShare(1) }
 func (r *Report) plotsOfShare(share float64) (plots, error) {
 	p := plots{Series: r.timeSeries(share), Faults: []faultMark{}, Curves: []curve{}, Length: r.Total.To}
 	for _, f := range r.Faults {
-		what, _, _ := strings.Cut(f.Spec, "@") // the plot already shows the time
-		m := faultMark{At: f.At, Label: what, Steps: f.Replacements}
+		m := faultMark{At: f.At, Label: faultLabel(f), Steps: f.Replacements}
+		if f.RecoveryMS != nil {
+			m.Recovery = &recoveryMark{To: f.At + *f.RecoveryMS/1e3, Text: f.recoveryCell()}
+		}
+		if isUnrecovered(f) {
+			m.Recovery.To, m.Recovery.Failed = r.Total.To, true
+		}
 		if f.Healed >= 0 {
 			m.Healed = new(f.Healed)
 		} else if f.isRolling() {

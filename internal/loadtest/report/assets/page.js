@@ -41,7 +41,8 @@
   const labelRow = 17; // pixels for a row of labels above a plot
   const labelRows = 2;
 
-  // faultMarks shades the time in which a fault was in effect and writes its number and name above, as far as there is room.
+  // faultMarks shades the time in which a fault was in effect, and draws a bar until the recovery.  Above, it writes the
+  // number, the name and the recovery time, as far as there is room.
   function faultMarks() {
     const dpr = () => devicePixelRatio || 1;
     // within lets paint draw each fault, but not beyond the plot.
@@ -78,29 +79,47 @@
       ctx.fillText(step.target, 0, 0);
       ctx.restore();
     }
-    function labels(u) {
-      const ctx = u.ctx, b = u.bbox, end = Array(labelRows).fill(-Infinity);
-      ctx.save();
-      ctx.font = 12 * dpr() + "px system-ui, sans-serif";
-      ctx.fillStyle = color("mark");
-      ctx.textAlign = "left";
-      ctx.textBaseline = "middle";
-      data.faults.forEach((f, i) => {
+    const recoveries = (u) => within(u, (ctx, b, from, f) => {
+      if (!f.recovery) return;
+      const to = u.valToPos(f.recovery.to, "x", true);
+      if (to <= from) return;
+      ctx.fillStyle = color(f.recovery.failed ? "bad" : "mark");
+      ctx.fillRect(from, b.top, to - from, 4 * dpr());
+      ctx.fillRect(to - dpr(), b.top, 2 * dpr(), 10 * dpr());
+    });
+    // wordings are the ways to label a fault, the longest first.
+    const outcome = (f, before) => (!f.recovery ? "" : ": " + (f.recovery.failed ? "" : before) + f.recovery.text);
+    const wordings = [
+      (f, n) => n + " " + f.label + outcome(f, "recovered in "),
+      (f, n) => n + " " + f.label + outcome(f, ""),
+      (f, n) => n + outcome(f, ""),
+      (f, n) => String(n),
+    ];
+    // layOut places the labels of the visible faults in rows.  A label for which there is no room has the row -1.
+    function layOut(u, wording) {
+      const b = u.bbox, end = Array(labelRows).fill(-Infinity);
+      return data.faults.flatMap((f, i) => {
         const x = u.valToPos(f.at, "x", true);
-        if (x < b.left || x > b.left + b.width) return;
-        for (const text of [i + 1 + " " + f.label, String(i + 1)]) {
-          const width = ctx.measureText(text).width;
-          const left = Math.min(x, b.left + b.width - width);
-          const row = end.findIndex((e) => e < left);
-          if (row < 0) continue;
-          end[row] = left + width + 8 * dpr();
-          ctx.fillText(text, left, b.top - (row + 0.5) * labelRow * dpr() - 2 * dpr());
-          return;
-        }
+        if (x < b.left || x > b.left + b.width) return [];
+        const text = wording(f, i + 1), width = u.ctx.measureText(text).width;
+        const left = Math.min(x, b.left + b.width - width);
+        const row = left < b.left ? -1 : end.findIndex((e) => e < left);
+        if (row >= 0) end[row] = left + width + 8 * dpr();
+        return [{ text, left, row, failed: f.recovery?.failed }];
       });
+    }
+    function labels(u) {
+      const ctx = u.ctx;
+      ctx.save();
+      Object.assign(ctx, { font: 12 * dpr() + "px system-ui, sans-serif", textAlign: "left", textBaseline: "middle" });
+      const layouts = wordings.map((wording) => layOut(u, wording));
+      for (const l of layouts.find((all) => all.every((l) => l.row >= 0)) || layouts.at(-1)) {
+        ctx.fillStyle = color(l.failed ? "bad" : "mark");
+        if (l.row >= 0) ctx.fillText(l.text, l.left, u.bbox.top - (l.row + 0.5) * labelRow * dpr() - 2 * dpr());
+      }
       ctx.restore();
     }
-    return { hooks: { drawClear: bands, drawAxes: lines, draw: labels } };
+    return { hooks: { drawClear: bands, drawAxes: lines, draw: [recoveries, labels] } };
   }
 
   function draw(id, height, options, columns) {
