@@ -2,7 +2,6 @@ package loadtest
 
 import (
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"syscall"
@@ -17,10 +16,7 @@ import (
 
 func TestDefaultCallers(t *testing.T) {
 	t.Parallel()
-	script := filepath.Join(t.TempDir(), "load.py")
-	if err := os.WriteFile(script, nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	script := fileWith(t, "load.py", "")
 	for scenario, want := range map[string]int{
 		"":                                   64,
 		"rate: 1":                            64,
