@@ -434,6 +434,9 @@ func missed(rep *report.Report) error {
 
 // loadtestError classifies the error of a run that could not start, or was aborted.
 func loadtestError(err error, cfg *loadtest.Config) error {
+	if cfg.ACLFile != "" && errors.Is(err, python.PermissionError) { // the cluster that could explain it is gone
+		return env.Fail(env.ExitRefused, err, "change the rules of --acl-file, or choose another --identity")
+	}
 	if call, ok := errors.AsType[*failover.CallError](err); ok {
 		code, hint := env.ClassifyUnreachable(env.RootCause(call), "--secret-file", env.HintServers)
 		return env.Fail(code, fmt.Errorf("%s: %w", call.Method, env.Unreachable(call.Group, call)), hint)
