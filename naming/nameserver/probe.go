@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
-	"net"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -116,7 +115,7 @@ func (c *probeClient) connect(ctx context.Context, uri python.URI) error {
 func (c *probeClient) reach(ctx context.Context, uri python.URI) error {
 	dial := c.opts.Dial
 	if dial == nil {
-		dial = new(net.Dialer).DialContext
+		dial = tcpdial.Sequential
 	}
 	dialing, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()

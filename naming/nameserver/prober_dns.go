@@ -9,7 +9,6 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/evidence"
-	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/sockerr"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/tcpdial"
 )
 
@@ -78,7 +77,7 @@ func (s *target) rememberAddress(o probeOutcome) {
 // under this leader are then suspected, so that a deployment stops at its first server.  The older
 // members keep their state, since an earlier leader may have reached them.
 func (r *proberRun) judgeUnchecked(s *target, members []targetMember, err error) []fsm.Verdict {
-	mayBeWrongAddress := evidence.Of(err) == evidence.Unresolved || sockerr.IsAddrUnavailable(err)
+	mayBeWrongAddress := evidence.Of(err) == evidence.Unresolved || tcpdial.LacksSourceAddress(err)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if s.hasAnswered || !mayBeWrongAddress {

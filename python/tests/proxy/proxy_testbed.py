@@ -32,6 +32,11 @@ class Member:
     address: str
     advertise: str
 
+    @property
+    def short_advertise(self) -> str:
+        """The address with a host name that needs the search domain."""
+        return self.advertise.replace(".example.test", "")
+
 
 # These are the addresses of the example in docs/proxies.md.
 MEMBERS = {
@@ -79,7 +84,8 @@ def alive_members(replicated: bool) -> set[str]:
     else:
         members = json.loads(pyro_cluster("ns", "members", "shop", "-o", "json").stdout)
         uris = {member["uri"] for member in members if member["alive"]}
-    return {name for name, member in MEMBERS.items() if f"PYRO:shop@{member.advertise}" in uris}
+    locations = {uri.removeprefix("PYRO:shop@") for uri in uris}
+    return {name for name, member in MEMBERS.items() if locations & {member.advertise, member.short_advertise}}
 
 
 def answer_with_servfail(upstream: socket.socket) -> None:
@@ -91,9 +97,10 @@ def answer_with_servfail(upstream: socket.socket) -> None:
 class Testbed:
     """It stops nothing, because its programs end with their PID namespace."""
 
-    def __init__(self, settings: str) -> None:
+    def __init__(self, settings: str, short_names: bool) -> None:
         """Start all but the servers. `settings` are added to the section "defaults" of HAProxy."""
         assert os.getpid() == 1, "the testbed changes the network and the mounts, so it needs its own namespaces"
+        self.short_names = short_names
         self.processes: dict[str, subprocess.Popen[bytes]] = {}
         Path("journal").touch()
         self.create_network()
@@ -114,7 +121,11 @@ class Testbed:
         subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
         for host in PROXY_HOST, *(member.address.split(":")[0] for member in MEMBERS.values()):
             subprocess.run(["ip", "address", "add", host, "dev", "lo"], check=True)
-        for name, text in {"resolv.conf": "nameserver 127.0.0.1\n", "nsswitch.conf": "hosts: files dns\n"}.items():
+        search = "search example.test\n" if self.short_names else ""
+        for name, text in {
+            "resolv.conf": f"{search}nameserver 127.0.0.1\n",
+            "nsswitch.conf": "hosts: files dns\n",
+        }.items():
             Path(name).write_text(text)
             subprocess.run(["mount", "--bind", name, f"/etc/{name}"], check=True)
 
@@ -127,7 +138,8 @@ class Testbed:
 
         self.write_zone({})
         # At its default limit of forwarded queries, dnsmasq would answer REFUSED in place of a silent upstream.
-        flags = "--no-daemon --conf-file=/dev/null --no-resolv --no-hosts --dns-forward-max=1000"
+        # With --domain-needed, it denies that a bare name exists, as the root servers do.
+        flags = "--no-daemon --conf-file=/dev/null --no-resolv --no-hosts --dns-forward-max=1000 --domain-needed"
         files = [f"--addn-hosts={Path('hosts').absolute()}", f"--servers-file={Path('upstreams').absolute()}"]
         self.start("dnsmasq", ["dnsmasq", *flags.split(), *files], ready="/hosts")
 
@@ -163,7 +175,8 @@ class Testbed:
     def start_server(self, name: str, command: tuple[str, ...], style: str | None) -> None:
         """Start a server. A stock server cannot join by itself, so it is added to the group with this `style`."""
         member = MEMBERS[name]
-        self.start(name, [*command, name, member.address, member.advertise], ready="shop: ready")
+        advertise = member.short_advertise if self.short_names else member.advertise
+        self.start(name, [*command, name, member.address, advertise], ready="shop: ready")
         if style:
-            joined = pyro_cluster("ns", "join", "shop", f"PYRO:shop@{member.advertise}", "--style", style)
+            joined = pyro_cluster("ns", "join", "shop", f"PYRO:shop@{advertise}", "--style", style)
             assert joined.returncode == 0, joined.stderr

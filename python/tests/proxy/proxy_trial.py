@@ -67,10 +67,10 @@ def says_all_is_well() -> bool:
 
 
 class Trial:
-    def __init__(self, name: str, settings: str) -> None:
+    def __init__(self, name: str, settings: str, short_names: bool) -> None:
         self.service = SERVICES[name]
         self.replicated = name == "replicated"
-        self.testbed = Testbed(settings)
+        self.testbed = Testbed(settings, short_names)
         self.ledger = Ledger(self.service.client)
         self.problems: list[str] = []
 
@@ -257,6 +257,7 @@ class Fault:
     inject: Callable[[Trial], None]
     services: tuple[str, ...] = tuple(SERVICES)
     settings: str = ""  # HAProxy's settings, in addition to the manual's
+    short_names: bool = False  # whether the members' host names need a search domain
 
 
 KILL, FREEZE = signal.SIGKILL, signal.SIGSTOP
@@ -274,6 +275,11 @@ FAULTS = {
     "stop_marked_down": Fault(Trial.stop_gracefully, DRAINING, "default-server check inter 1s"),
     "dns_refused": Fault(partial(Trial.fail_dns, how="refused")),
     "dns_silent": Fault(partial(Trial.fail_dns, how="silent")),
+    "search_domain_servfail": Fault(partial(Trial.fail_dns, how="servfail"), ONE_ACTIVE, short_names=True),
+    "search_domain_silent": Fault(partial(Trial.fail_dns, how="silent"), ("stock_pair",), short_names=True),
+    "kill_short_name_servfail": Fault(
+        partial(Trial.lose_server, number=KILL, dns="servfail"), ("stock_pair",), short_names=True
+    ),
     "kill_name_servfail": Fault(partial(Trial.lose_server, number=KILL, dns="servfail"), ONE_ACTIVE),
     "kill_name_silent": Fault(partial(Trial.lose_server, number=KILL, dns="silent"), ONE_ACTIVE),
     "freeze_name_refused": Fault(partial(Trial.lose_server, number=FREEZE, dns="refused"), (*ONE_ACTIVE, "router")),
@@ -291,7 +297,7 @@ FAULTS = {
 
 
 def main(service: str, fault: Fault) -> None:
-    trial = Trial(service, fault.settings)
+    trial = Trial(service, fault.settings, fault.short_names)
     try:
         fault.inject(trial)
         trial.check_ledger()

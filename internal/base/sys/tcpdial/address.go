@@ -2,9 +2,12 @@ package tcpdial
 
 import (
 	"context"
+	"errors"
 	"net"
 	"net/netip"
 	"sync/atomic"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/sockerr"
 )
 
 type addressKey struct{}
@@ -72,5 +75,26 @@ func Sequential(ctx context.Context, network, address string) (net.Conn, error) 
 	if known := addressIn(ctx); known.IsValid() {
 		address = known.String()
 	}
-	return new(net.Dialer).DialContext(ctx, network, address)
+	return confirmingDenial(func(r *net.Resolver) (net.Conn, error) {
+		return (&net.Dialer{Resolver: r}).DialContext(ctx, network, address)
+	})
+}
+
+// LacksSourceAddress reports whether a dial has failed because this machine has no address from which to reach
+// the peer, as for an IPv6 peer on a machine without IPv6.  The system gives the same error if it is out of local
+// ports.  A UDP socket tells the two apart, since it needs no TCP port, and sends nothing when it connects.
+func LacksSourceAddress(err error) bool {
+	dial, ok := errors.AsType[*net.OpError](err)
+	if !ok || !sockerr.IsAddrUnavailable(err) {
+		return false
+	}
+	peer, ok := dial.Addr.(*net.TCPAddr)
+	if !ok {
+		return false
+	}
+	conn, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(peer.AddrPort()))
+	if err == nil {
+		_ = conn.Close()
+	}
+	return sockerr.IsAddrUnavailable(err)
 }

@@ -44,7 +44,7 @@ func (r *Rotation) order(found []netip.Addr) []netip.Addr {
 func (r *Rotation) Host(ctx context.Context, network, address string) (net.Conn, error) {
 	lookup, connect := r.Lookup, r.Connect
 	if lookup == nil {
-		lookup = net.DefaultResolver.LookupNetIP
+		lookup = lookUp
 	}
 	if connect == nil {
 		connect = new(net.Dialer).DialContext
