@@ -123,7 +123,6 @@ func (r *Router) leave(g *routed) {
 	}
 	r.mu.Unlock()
 	if last {
-		g.pingers.close()
 		g.Close()
 	}
 }
@@ -136,6 +135,7 @@ type session struct {
 	member  *replica          // the client's current member; nil before the first
 	proxy   *core.Proxy       // proxy for member; nil if not connected
 	dials   *tcpdial.Recorder // the dialer of proxy
+	pinger  *pinger           // for the keepalives at member; nil if not connected, or if member answers none
 	pin     core.Pinned       // contracts of proxy
 	former  *core.Proxy       // proxy for the last member that left with open item streams, or nil
 }
@@ -245,6 +245,10 @@ func (s *session) disconnect() {
 		s.proxy.Close()
 		s.proxy = nil
 	}
+	if s.pinger != nil {
+		s.pinger.release()
+		s.pinger = nil
+	}
 }
 
 // stays returns the client's current member, unless the call has failed there or it has left the
@@ -289,6 +293,7 @@ func (s *session) connect(ctx context.Context, to *replica, timeout time.Duratio
 		}
 		s.proxy, s.dials = p, dials
 		to.connected.Store(s.group.now())
+		s.holdPinger()
 	}
 	s.pin = s.proxy.Pin()
 	return nil

@@ -3,19 +3,12 @@ package failover
 import (
 	"context"
 	"errors"
-	"net"
-	"net/netip"
-	"sync"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
-	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/evidence"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/tcpdial"
 )
-
-// pingerIdleTimeout is how long a connection for keepalives stays open after its last PING.
-const pingerIdleTimeout = time.Minute
 
 // keepalive watches one forwarded call.  The call's connection is not multiplexed, and so cannot carry
 // a PING.
@@ -28,6 +21,19 @@ type keepalive struct {
 	// Checks do not overlap, so these need no lock.
 	excused int64     // when the call began, or its member last had an excuse for its silence
 	noticed time.Time // when the member was last seen to send drain notices
+}
+
+// holdPinger keeps the connection for keepalives while the session is at its member.  Under TLS it opens that
+// connection at once: a server that fills up later may be unable to answer a handshake, and would seem dead.
+func (s *session) holdPinger() {
+	if !s.visitor.AnswersPing() {
+		return
+	}
+	opts := &s.group.opts
+	s.pinger = s.group.pingers.acquire(s.member.uri, s.dials.Address(), opts.Proxy)
+	if source := opts.Proxy.TLSSource; opts.Proxy.TLS != nil || source != nil && source() != nil {
+		s.pinger.open(opts.SilenceTimeout)
+	}
 }
 
 // guard returns a context for the session's next call.  It is canceled if the member falls silent.
@@ -72,7 +78,9 @@ func (k *keepalive) isSilent(ctx context.Context) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, k.pause())
 	defer cancel()
-	err := g.pingers.get(k.member.uri, k.dials.Address(), g.opts.Proxy).Ping(ctx)
+	pinger := g.pingers.acquire(k.member.uri, k.dials.Address(), g.opts.Proxy)
+	defer pinger.release()
+	err := pinger.proxy.Ping(ctx)
 	// Under TLS, a proxy's error page looks like a server that does not admit this client.
 	isForeignAnswer := errors.Is(err, core.ErrNotAdmitted) && evidence.Of(err) == evidence.None
 	if g.passesHealthCheck(err) && !isForeignAnswer {
@@ -95,72 +103,4 @@ func (k *keepalive) isSilent(ctx context.Context) bool {
 	}
 	since := g.now() - int64(g.opts.SilenceTimeout)
 	return k.excused <= since && !k.member.heardSince(since)
-}
-
-// pingers are the proxies with which a router pings the members of a group.  All calls that wait at one
-// address share a proxy.  The zero value is ready.
-type pingers struct {
-	mu       sync.Mutex // guards what follows
-	all      map[pingerKey]*pinger
-	isClosed bool
-}
-
-type pingerKey struct {
-	uri     python.URI
-	address netip.AddrPort
-}
-
-type pinger struct {
-	proxy  *core.Proxy
-	expiry *time.Timer
-}
-
-// get returns a proxy that connects to a member at an address.  It does not resolve the member's name,
-// because DNS may have failed, or may lead to another server by now.
-func (ps *pingers) get(uri python.URI, address netip.AddrPort, opts core.ProxyOptions) *core.Proxy {
-	key, lifetime := pingerKey{uri, address}, pingerIdleTimeout+opts.SilenceTimeout
-	ps.mu.Lock()
-	defer ps.mu.Unlock()
-	if p := ps.all[key]; p != nil {
-		p.expiry.Reset(lifetime)
-		return p.proxy
-	}
-
-	dial := tcpdial.NewRecorder(opts.Dial).Dial
-	opts.Dial = func(ctx context.Context, network, name string) (net.Conn, error) {
-		return dial(tcpdial.WithAddress(ctx, address), network, name)
-	}
-	opts.Backoff = nil // It would answer with the errors of other dials, which resolve the name.
-	p := &pinger{proxy: core.NewProxy(uri, opts)}
-	if ps.isClosed {
-		p.proxy.Close()
-		return p.proxy
-	}
-	p.expiry = time.AfterFunc(lifetime, func() { ps.drop(key, p) })
-	if ps.all == nil {
-		ps.all = make(map[pingerKey]*pinger)
-	}
-	ps.all[key] = p
-	return p.proxy
-}
-
-// drop closes a proxy.  It may be called twice.
-func (ps *pingers) drop(key pingerKey, p *pinger) {
-	ps.mu.Lock()
-	if ps.all[key] == p {
-		delete(ps.all, key)
-	}
-	p.expiry.Stop()
-	ps.mu.Unlock()
-	p.proxy.Close()
-}
-
-func (ps *pingers) close() {
-	ps.mu.Lock()
-	all := ps.all
-	ps.all, ps.isClosed = nil, true
-	ps.mu.Unlock()
-	for key, p := range all {
-		ps.drop(key, p)
-	}
 }
