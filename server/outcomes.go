@@ -38,11 +38,14 @@ func (n *Node) callerReports() *outcomes.Callers {
 }
 
 // judged writes an ACL decision to the audit log.  It also counts the calls that this node denies
-// as a router, as a gateway, or for a replicated object.
+// as a router, as a gateway, or for a replicated object, and the publications that it denies.
 func (n *Node) judged(c acl.Caller, do acl.Action, name string, d acl.Decision) {
 	n.auditDecision(c, do, name, d)
 	if dot := strings.LastIndexByte(name, '.'); do == acl.Call && !d.Allowed && !c.Stranger && dot > 0 {
 		n.addForCaller(name[:dot], outcomes.Denial(c.Name))
+	}
+	if do == acl.Publish && !d.Allowed && !c.Stranger {
+		n.metrics.served.DeniedPublication(c.Name, name)
 	}
 }
 

@@ -49,6 +49,7 @@ var withoutRemedy = map[string]string{
 	diagnosis.SubscriptionUnattended:    "TestStatusTellsTheTruthAboutJobs starts a worker",
 	diagnosis.ClientCertificateExpiring: "TestStatusTellsTheTruth renews the certificate",
 	diagnosis.HandshakesRefused:         "TestStatusTellsTheTruth renews the certificate",
+	diagnosis.PublicationsDenied:        "the remedy edits the ACL, and the note ends only a minute later",
 
 	diagnosis.MemberCertificateExpired:  "it needs TLS between the nodes and the members; package certs tests the renewal",
 	diagnosis.MemberCertificateExpiring: "it needs TLS between the nodes and the members; package certs tests the renewal",

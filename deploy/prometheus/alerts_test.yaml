@@ -506,6 +506,18 @@ tests:
         exp_samples:
           - {labels: '{alertname="PyroHandshakesRefused", severity="warning", pyro_cluster="bad"}', value: 1}
 
+  - name: publications are denied
+    interval: 1m
+    input_series:
+      - *scraped
+      - {series: 'pyro_problems{job="pyro-cluster", pyro_cluster="bad", instance="bad1", condition="publications_denied", object="*"}', values: 1+0x20}
+      - {series: 'pyro_problems{job="pyro-cluster", pyro_cluster="good", instance="good1", condition="publications_denied", object="*"}', values: 0+0x20}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="PyroPublicationsDenied", severity="warning", pyro_cluster="bad"}', value: 1}
+
   - name: the certificate of a member expires
     interval: 1m
     input_series:

@@ -65,6 +65,7 @@ const (
 	MemberCertificateExpired  = "member_certificate_expired"
 	ClientCertificateExpiring = "client_certificate_expiring"
 	HandshakesRefused         = "handshakes_refused"
+	PublicationsDenied        = "publications_denied"
 )
 
 // LargeStateBytes is the threshold for [StateLarge].  It applies to state that is saved in full at
@@ -120,6 +121,7 @@ var Kinds = []Kind{
 	{SubscriptionUnattended, "PyroNoWorker"},
 	{JobFailing, ""},
 	{HandshakesRefused, "PyroHandshakesRefused"},
+	{PublicationsDenied, "PyroPublicationsDenied"},
 	{ClientCertificateExpiring, "PyroClientCertificateExpires"},
 	{CertificateExpiring, "PyroCertificateExpires"},
 	{AuthorityExpiring, "PyroAuthorityExpires"},

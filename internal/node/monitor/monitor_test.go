@@ -331,7 +331,15 @@ func TestConditions(t *testing.T) {
 			refusesAlways(&tls.CertificateVerificationError{UnverifiedCertificates: []*x509.Certificate{{Subject: pkix.Name{CommonName: "webshop"}}}}),
 			diagnosis.HandshakesRefused, refusingFor, `has expired.  It claims the name "webshop"`,
 		},
-		"a wrong secret":                 {refusesAlways(&auth.Denied{}), diagnosis.HandshakesRefused, refusingFor, "access was denied"},
+		"a wrong secret": {refusesAlways(&auth.Denied{}), diagnosis.HandshakesRefused, refusingFor, "access was denied"},
+		"denied publications": {func(n *fakeNode) {
+			n.eachSecond = func(*Monitor) { n.opts.Clients.DeniedPublication("inventory", "confirmations") }
+		}, diagnosis.PublicationsDenied, refusingFor, `"inventory" may not publish to "confirmations"`},
+		"one burst of denied publications": {func(n *fakeNode) {
+			for range 100 {
+				n.opts.Clients.DeniedPublication("inventory", "confirmations")
+			}
+		}, "", 0, ""},
 		"a load balancer opens the port": {refusesAlways(io.EOF), "", 0, ""},
 		"a crash loop":                   {restarting(5 * time.Second), diagnosis.ServiceCrashing, 20 * time.Second, "shop keep dying"},
 		"a sound service":                {service(""), "", 0, ""},

@@ -6,9 +6,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"maps"
 	"net"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -18,33 +16,17 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-const (
-	refusalMemory = time.Minute // how long a refusal is still reported
-
-	// Refused handshakes are reported after minRefusals refusals over at least refusingFor, with no
-	// gap longer than refusalMemory.  So one command with a wrong flag causes no note, although it
-	// retries several times.
-	minRefusals = 5
-	refusingFor = 10 * time.Second
-
-	maxRefusalReasons = 100 // reasons contain names that unauthenticated clients choose
-)
-
 // refusals remembers why a node has refused clients.  The zero value is ready.
 type refusals struct {
-	mu       sync.Mutex // guards what follows
-	atLimit  time.Time  // when a client last hit a limit on connections
-	episodes map[refusalReason]*refusalEpisode
+	mu           sync.Mutex // guards what follows
+	atLimit      time.Time  // when a client last hit a limit on connections
+	handshakes   streaks[refusalReason]
+	publications streaks[publication]
 }
 
 type refusalReason struct {
 	fault   string
 	claimed string // the name in a certificate, which nobody has verified
-}
-
-type refusalEpisode struct {
-	first, last time.Time
-	count       int
 }
 
 func (r *refusals) addLimit() {
@@ -60,17 +42,7 @@ func (r *refusals) addHandshake(err error) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.episodes == nil {
-		r.episodes = map[refusalReason]*refusalEpisode{}
-	}
-	if r.episodes[reason] == nil && len(r.episodes) >= maxRefusalReasons {
-		reason.claimed = ""
-	}
-	if r.episodes[reason] == nil {
-		r.episodes[reason] = &refusalEpisode{first: time.Now()}
-	}
-	r.episodes[reason].last = time.Now()
-	r.episodes[reason].count++
+	r.handshakes.add(reason, refusalReason{fault: reason.fault})
 }
 
 // reasonOf returns what was wrong with a client's credentials.  The fault is empty for unrelated
@@ -116,15 +88,10 @@ func (r *refusals) conditions(node string) (all []naming.Condition) {
 			Do: `Find who holds them with "pyro-cluster top --clients", or raise --max-connections, --max-connections-per-client and the limit of open files`,
 		})
 	}
-	maps.DeleteFunc(r.episodes, func(_ refusalReason, e *refusalEpisode) bool { return time.Since(e.last) > refusalMemory })
 	byText := func(a, b refusalReason) int {
 		return cmp.Or(cmp.Compare(a.fault, b.fault), cmp.Compare(a.claimed, b.claimed))
 	}
-	for _, reason := range slices.SortedFunc(maps.Keys(r.episodes), byText) {
-		e := r.episodes[reason]
-		if e.count < minRefusals || e.last.Sub(e.first) < refusingFor {
-			continue
-		}
+	for reason, e := range r.handshakes.lasting(byText) {
 		what := fmt.Sprintf("%s has refused %d handshakes in %.0f s, because %s", node, e.count, e.last.Sub(e.first).Seconds(), reason.fault)
 		if reason.claimed != "" {
 			what += fmt.Sprintf(".  It claims the name %q", reason.claimed)
@@ -134,5 +101,5 @@ func (r *refusals) conditions(node string) (all []naming.Condition) {
 			Do: `Correct the client's credentials, or stop it.  The node's log has its address under "client refused"`,
 		})
 	}
-	return all
+	return append(all, r.deniedPublicationsLocked(node)...)
 }

@@ -37,6 +37,7 @@ class Reporter:
     def _report(self) -> None:
         dispatcher = self._dispatcher
         totals = dispatcher.totals.report()  # first, so that a call that ends meanwhile is not counted twice
+        totals["items"] = dispatcher.iterators.delivered
         running = dispatcher.running_calls()
         failed, text = dispatcher.latest_error
         now = time.monotonic()

@@ -312,6 +312,14 @@ groups:
           summary: "{{ $labels.instance }} keeps refusing the credentials of a client"
           description: '"pyro-cluster status" says why, and the log of the node has the address under "client refused".'
 
+      - alert: PyroPublicationsDenied
+        expr: max by (job, cluster, namespace, pyro_cluster) (pyro_problems{job="pyro-cluster", condition="publications_denied"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "the nodes keep denying the publications of a client"
+          description: '"pyro-cluster status" names the client and the topic. After a change of the ACL, roll that back.'
+
       - alert: PyroMemberCertificateExpires
         expr: max by (job, cluster, namespace, pyro_cluster, object) (pyro_problems{job="pyro-cluster", condition="member_certificate_expiring"}) > 0
         for: 5m

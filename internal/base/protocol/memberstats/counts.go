@@ -4,7 +4,7 @@ import "github.com/pyro-cluster/pyro-cluster/internal/base/protocol/outcomes"
 
 // counts holds the counters of a report, or their growth between two reports.
 type counts struct {
-	uptime, calls, errors, refused, late, slow, seconds float64
+	uptime, calls, errors, refused, late, slow, seconds, items float64
 
 	stuck float64 // running calls whose deadlines have passed
 	open  float64 // running calls without a deadline
@@ -13,7 +13,7 @@ type counts struct {
 func countsOf(r *Report) counts {
 	return counts{
 		uptime: r.Uptime, calls: float64(r.Calls), errors: float64(r.Errors), refused: float64(r.Refused),
-		late: float64(r.Late), slow: float64(r.Slow), seconds: r.Seconds,
+		late: float64(r.Late), slow: float64(r.Slow), seconds: r.Seconds, items: float64(r.Items),
 		stuck: float64(r.RunningLate),
 		open:  float64(r.Running) - float64(r.RunningLate) - float64(r.RunningInTime),
 	}
@@ -25,7 +25,8 @@ func (c counts) since(o counts) counts { return c.add(-1, o) }
 func (c counts) add(sign float64, o counts) counts {
 	return counts{
 		c.uptime + sign*o.uptime, c.calls + sign*o.calls, c.errors + sign*o.errors, c.refused + sign*o.refused,
-		c.late + sign*o.late, c.slow + sign*o.slow, c.seconds + sign*o.seconds, c.stuck + sign*o.stuck, c.open + sign*o.open,
+		c.late + sign*o.late, c.slow + sign*o.slow, c.seconds + sign*o.seconds, c.items + sign*o.items,
+		c.stuck + sign*o.stuck, c.open + sign*o.open,
 	}
 }
 

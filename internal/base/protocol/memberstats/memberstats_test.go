@@ -384,3 +384,27 @@ func TestExcusedRefusalsAreNoEvidence(t *testing.T) {
 		}
 	})
 }
+
+func TestFullServerOfStreamsIsHungOnlyIfTheyStop(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var table Table
+		var r Report
+		verdictsAfter := func(itemsPerReport uint64) (service, member string) {
+			for range 20 {
+				time.Sleep(Interval)
+				r.Uptime += Interval.Seconds()
+				r.Calls, r.Refused, r.Items = r.Calls+4, r.Refused+4, r.Items+itemsPerReport
+				if _, err := table.Put("g", "a", new(r)); err != nil {
+					t.Fatal(err)
+				}
+			}
+			return table.Service("g", uris[:1]).Problem, table.Group("g", uris[:1])[0].Problem
+		}
+		if service, member := verdictsAfter(10); service != Overloaded || member != "" {
+			t.Errorf("while the streams deliver, the service is %q and its member %q", service, member)
+		}
+		if service, member := verdictsAfter(0); service != Hung || member != Hung {
+			t.Errorf("after the streams have stopped, the service is %q and its member %q", service, member)
+		}
+	})
+}

@@ -33,6 +33,9 @@ type Report struct {
 	Slow    uint64  `pyro:"slow" json:"slow"`       // took over half a second
 	Seconds float64 `pyro:"seconds" json:"seconds"` // the total duration of the ended calls
 
+	// Items counts what the streams of a Python server have delivered.  Their calls count only when they end.
+	Items uint64 `pyro:"items" json:"items,omitzero"`
+
 	Running uint64  `pyro:"running" json:"running"`
 	Oldest  float64 `pyro:"oldest" json:"oldest_call_seconds"` // the age of the oldest running call
 	Overdue float64 `pyro:"overdue" json:"overdue_seconds"`    // the furthest that a running call is past its deadline

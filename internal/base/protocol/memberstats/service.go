@@ -112,7 +112,7 @@ func (s service) hasSoundMember() bool {
 }
 
 // hung finds a service that has stopped answering.  An attempt is unanswered if it was refused, or was
-// answered after its deadline.  The service is hung in any of these cases:
+// answered after its deadline.  An item of a stream is an answer.  The service is hung in any of these cases:
 //
 //   - It has not answered any call in time for minTrouble seconds, and at least minBad attempts were
 //     unanswered in that time.
