@@ -166,6 +166,8 @@ func (c *serverConn) connectReply(call *servedCall, m wire.Message, s python.Ser
 		return nil, nil, errors.New(errcode.ReasonFull)
 	}
 	_, c.native = m.Annotation(wire.AnnotationAbilities)
+	// Of this project's clients, only a multiplexing one moves its streams.  A stock one may be behind a router.
+	c.streams.cannotResume = c.native && !m.HasAbility(wire.AbilityMux) && !m.HasAnnotation(annotationForwarded)
 	c.caller.takesNotices = m.HasAbility(wire.AbilityDrainNotices) && c.Pyro4 == nil
 	c.failsOver = m.HasAnnotation(servedcall.FailoverAnnotation)
 	if !withMeta {

@@ -18,7 +18,8 @@ import (
 
 // streamTable holds a daemon's item streams.  A stream ends when its iterator ends or fails, when
 // the client closes it, when its lifetime is over, or linger after its last client has
-// disconnected.  It does not linger if that client was waiting for an item, which nobody would get.
+// disconnected.  It does not linger if that client was waiting for an item, which nobody would get, or if the
+// client cannot come back for it.
 type streamTable struct {
 	limit    int
 	lifetime time.Duration // zero means no limit
@@ -33,7 +34,24 @@ type streamTable struct {
 }
 
 // streamOwner represents a connection that reads streams.
-type streamOwner struct{ gone atomic.Bool }
+type streamOwner struct {
+	gone         atomic.Bool
+	cannotResume bool                   // the client never reads on through another connection; set by the handshake
+	streams      map[*servedStream]bool // those that it owns or waits for; guarded by streamTable.mu
+}
+
+// trackLocked makes c.streams follow a change of a stream's client or asking.  c may be nil.
+func (s *streamTable) trackLocked(c *streamOwner, stream *servedStream) {
+	switch {
+	case c == nil:
+	case s.all[stream.id] == nil || (stream.client != c && stream.asking != c):
+		delete(c.streams, stream)
+	case c.streams == nil:
+		c.streams = map[*servedStream]bool{stream: true}
+	default:
+		c.streams[stream] = true
+	}
+}
 
 // streamSource is where the items of a stream come from.
 type streamSource struct {
@@ -92,6 +110,7 @@ func (s *streamTable) add(stream *servedStream) error {
 		s.all = make(map[string]*servedStream)
 	}
 	s.all[stream.id] = stream
+	s.trackLocked(stream.client, stream)
 	if s.lifetime > 0 {
 		stream.lifetime = time.AfterFunc(s.lifetime, func() { s.end(stream) })
 	}
@@ -123,6 +142,7 @@ func (s *streamTable) claim(c *streamOwner, id string) *servedStream {
 		stream.linger.Stop()
 	}
 	stream.asking = c
+	s.trackLocked(c, stream)
 	return stream
 }
 
@@ -133,6 +153,7 @@ func (s *streamTable) unclaim(c *streamOwner, stream *servedStream) {
 	if stream.asking == c {
 		stream.asking = nil
 	}
+	s.trackLocked(c, stream)
 }
 
 // nextItem runs the iterator until it yields.  The error is StopIteration after the last item.
@@ -214,6 +235,7 @@ func (s *streamTable) remove(stream *servedStream) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.all, stream.id)
+	s.trackLocked(stream.client, stream)
 	if stream.lifetime != nil {
 		stream.lifetime.Stop()
 	}
@@ -245,12 +267,13 @@ func (s *streamTable) leave(c *streamOwner) {
 	c.gone.Store(true)
 	var ended []*servedStream
 	s.mu.Lock()
-	for _, stream := range s.all {
+	for stream := range c.streams {
 		switch {
+		case s.all[stream.id] == nil: // It is being ended.
 		case stream.asking == c:
 			ended = append(ended, stream)
 		case stream.client != c:
-		case s.linger < 0:
+		case s.linger < 0 || c.cannotResume:
 			ended = append(ended, stream)
 		default:
 			stream.client = nil
@@ -285,8 +308,8 @@ func (s *streamTable) close() {
 func (s *streamTable) hasOwner(c *streamOwner) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, stream := range s.all {
-		if stream.client == c {
+	for stream := range c.streams {
+		if stream.client == c && s.all[stream.id] != nil {
 			return true
 		}
 	}

@@ -96,6 +96,17 @@ func TestCloseWithEndedContextEndsStream(t *testing.T) {
 	})
 }
 
+// The loser of a hedged opening hangs up like this.
+func TestStreamOfPlainProxyDoesNotLinger(t *testing.T) {
+	t.Parallel()
+	p, events := serveCursor(t, DaemonOptions{}, ProxyOptions{Plain: true})
+	rawStream(t, p, "undeclared")
+	p.Close()
+	if got := within(t, events); got != "closed" {
+		t.Errorf("got %q, want the instance closed", got)
+	}
+}
+
 func TestWaitingIteratorEndsWithItsReader(t *testing.T) {
 	t.Parallel()
 	p, events := serveCursor(t, DaemonOptions{}, ProxyOptions{})

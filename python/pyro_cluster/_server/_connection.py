@@ -51,6 +51,8 @@ class Connection(socketutil.SocketConnection):  # type: ignore[misc]
         super().__init__(sock)
         self.peer = peer
         self.is_ours = False  # False for a stock proxy, which may forward annotations that it does not know
+        self.may_resume = True  # whether the client may go on with its iterators on another connection
+        self.iterators: set[str] = set()  # the ids of those that it reads
         self.unread = b""  # received bytes that are not parsed yet
         self.credentials: object = None  # the result of validating the handshake
         self.snapshot: Iterator[bytes] = iter(())  # the frames that a leader has yet to fetch from a replica

@@ -303,10 +303,9 @@ class Daemon:
 
     def _release_iterators(self, connection: Connection) -> None:
         """Deal with the iterators of a connection that has ended, in the thread that has run their steps."""
-        may_resume = not connection.packs  # This package never reads on after it has lost a connection.
-        if may_resume:
+        if connection.may_resume:
             self._iterators.detach(connection)
-        elif connection in self._iterators.readers():
+        elif connection.iterators:
             self._activity.begin()  # A drain must wait for the cleanup, or the process could exit in the midst of it.
             try:
                 self._iterators.close_those_of(connection)
@@ -360,6 +359,8 @@ class Daemon:
             annotations[_annotations.SERVICE_TIME] = b""
             connection.held = HeldReplies(connection.sock)
         connection.is_ours = _annotations.ABILITIES in request.annotations
+        # The clients of this project never read on after they have lost a connection, but one behind a router may.
+        connection.may_resume = not connection.is_ours or _annotations.FORWARDED in request.annotations
         if connection.is_ours:
             abilities = (request.annotations[_annotations.ABILITIES] or b"\0")[0]
             if abilities & _annotations.MULTIPLEXED and self._host is not None:
@@ -425,7 +426,7 @@ class Daemon:
                 self._refuse(connection, request, objection)
             elif oneway:
                 self._dispatcher.dispatch(connection, request)
-            elif self._activity.is_draining and connection not in self._iterators.readers():
+            elif self._activity.is_draining and not connection.iterators:
                 reason = errors.ConnectionClosedError(str(ShuttingDown()))
                 self._refuse(connection, request, reason)
                 return False
@@ -485,7 +486,7 @@ class Daemon:
         """
         if connection.idle_since is not None:
             connection.drain_pauses += time.monotonic() - max(connection.idle_since, self._draining_since)
-        needs_replies = connection.credentials is not None or connection in self._iterators.readers()
+        needs_replies = connection.credentials is not None or bool(connection.iterators)
         if connection.drain_pauses > _GRACE and not needs_replies:
             connection.hang_up(socket.SHUT_WR)
 

@@ -62,6 +62,8 @@ class Iterators:
     ) -> None:
         self._on_error, self._on_end, self._guard = on_error, on_end, guard
         self._open: dict[str, _Open] = {}
+        self.delivered = 0
+        """The number of items so far. Threads share it without a lock, and may lose a count."""
 
     def add(self, items: Iterator[Any], reader: Connection, context: contextvars.Context) -> str:
         key, lifetime = str(uuid.uuid4()), config.ITER_STREAM_LIFETIME
@@ -71,6 +73,7 @@ class Iterators:
         self._open[key] = _Open(items, stream, context, AnsweredCall(call), reader, expires)
         call._is_stream = True
         reader.latest_iterator = key
+        reader.iterators.add(key)
         REACTOR.call_later(_EXPIRY_INTERVAL, self._expire)
         return key
 
@@ -82,14 +85,20 @@ class Iterators:
         was_identified_late = call._identity.unchecked and entry.reader is current_context.client
         if step.caller != call.caller and not was_identified_late and self._guard and self._guard.identifies:
             raise PermissionError("the iterator belongs to another caller")
-        entry.reader, entry.lingers_until = current_context.client, math.inf
-        current_context.client.latest_iterator = streamId
+        reader = current_context.client
+        if entry.reader is not reader:
+            _forget_reader(streamId, entry)
+            entry.reader, entry.lingers_until = reader, math.inf
+            reader.iterators.add(streamId)
+        reader.latest_iterator = streamId
         call._deadline, call._encoder = step._deadline, step._encoder
         try:
             if self._guard:
                 self._guard.check(step._identity, str(call._member))
             with Resumed(entry.answered, by_request=True):
-                return entry.context.run(contain, next, entry.items)
+                item = entry.context.run(contain, next, entry.items)
+            self.delivered += 1
+            return item
         except Exception as error:
             if not isinstance(error, StopIteration | ReaderGone):
                 entry.stream.has_failed = True
@@ -98,6 +107,7 @@ class Iterators:
             raise
         finally:
             if streamId not in self._open:  # It has just ended, or another thread has closed it during this step.
+                _forget_reader(streamId, entry)
                 self._end(entry, by_request=True)
 
     def note_unsent_item(self, reader: Connection) -> None:
@@ -108,6 +118,7 @@ class Iterators:
     def close(self, streamId: str, by_request: bool = False) -> None:
         """Drop the iterator. That runs the cleanup code of a generator, which may block."""
         if entry := self._open.pop(streamId, None):
+            _forget_reader(streamId, entry)
             self._end(entry, by_request)
 
     def _end(self, entry: _Open, by_request: bool) -> None:
@@ -127,14 +138,12 @@ class Iterators:
             self.close(key)
 
     def close_those_of(self, reader: Connection) -> None:
-        for key, entry in self._open.copy().items():
-            if entry.reader is reader:
-                self.close(key)
+        for key in reader.iterators.copy():
+            self.close(key)
 
     def is_read_by(self, reader: Connection) -> bool:
         """Report whether the latest iterator of a connection is still open."""
-        entry = self._open.get(reader.latest_iterator)
-        return entry is not None and entry.reader is reader
+        return reader.latest_iterator in reader.iterators
 
     def readers(self) -> set[Connection]:
         return {reader for entry in self._open.copy().values() if (reader := entry.reader)}
@@ -145,13 +154,14 @@ class Iterators:
 
     def detach(self, reader: Connection) -> None:
         """Keep the iterators of a closed connection for a while: the client may reconnect."""
-        for key, entry in self._open.copy().items():
-            if entry.reader is reader and entry.stream.is_abandoned:
+        for key in reader.iterators.copy():
+            entry = self._open.get(key)
+            if entry is None or entry.reader is not reader:
+                continue
+            if entry.stream.is_abandoned or config.ITER_STREAM_LINGER <= 0:
                 self.close(key)
-            elif entry.reader is reader:
+            else:
                 entry.reader, entry.lingers_until = None, time.monotonic() + config.ITER_STREAM_LINGER
-        if config.ITER_STREAM_LINGER <= 0:
-            self._expire()
 
     def _expire(self) -> None:
         now = time.monotonic()
@@ -159,3 +169,8 @@ class Iterators:
             self.close(key)
         if self._open:
             REACTOR.call_later(_EXPIRY_INTERVAL, self._expire)
+
+
+def _forget_reader(key: str, entry: _Open) -> None:
+    if reader := entry.reader:
+        reader.iterators.discard(key)

@@ -28,6 +28,8 @@ class Lane(Connection):
     steps: queue.SimpleQueue[bytes | None] | None = None
     """Further requests, for the thread that serves an iterator. None ends the iterator."""
     awaits_step = False
+    is_given_up = False
+    """Whether the client has said that it will drop the reply."""
     _is_cancelled = False
     _woken: threading.Event | None = None
 
@@ -37,6 +39,7 @@ class Lane(Connection):
         self.__dict__.update(connection.__dict__)  # The lane has the client's address, identity and abilities.
         self.keep_open = True
         self.number = number
+        self.iterators = set()
         self._flags, self.unread = flags, request
         self._make_way = make_way
 

@@ -24,7 +24,7 @@ from typing import Any
 from Pyro5 import errors, protocol, serializers
 from Pyro5.callcontext import current_context
 
-from .._codec._wire import HEADER_SIZE, MAX_MULTIPLEXED_REQUEST, Message, read_frame
+from .._codec._wire import HEADER_SIZE, MAX_MULTIPLEXED_REQUEST, Message, encode, read_frame
 from ._capacity import Overloaded
 from ._connection import Connection
 from ._dispatch import Dispatcher, MovedToLoop
@@ -161,6 +161,7 @@ class Multiplexer:
         if is_oneway and kind == protocol.MSG_PING:  # The client has given up the lane.
             if lane is not None:
                 self._lanes.pop(number, None)
+                lane.is_given_up = True
                 lane.cancel()
         elif lane is None:
             lane = Lane(self._connection, number, flags, message, self._make_way)
@@ -346,7 +347,7 @@ class Multiplexer:
     def _queue_reply(self, lane: Lane) -> None:
         reply, lane.reply = lane.reply, None
         if reply is not None:
-            self._socket.messages.append(reply)
+            self._socket.messages.append(_stub_of(reply) if lane.is_given_up else reply)
 
     def _flush(self) -> None:
         """Start the calls that wait for the event loop, all with one wake-up, and write the replies."""
@@ -369,6 +370,12 @@ class Multiplexer:
                 activity.end()
 
         self._workers.submit(write_as_activity)
+
+
+def _stub_of(reply: bytes) -> bytes:
+    """Return an empty reply in place of one that nobody reads. The client needs it to use the number again."""
+    header = Message(reply, any_size=True)
+    return encode(header.type, protocol.FLAGS_EXCEPTION, header.seq, header.serializer_id, b"")
 
 
 def _header_of(request: bytes) -> Message:

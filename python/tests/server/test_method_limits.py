@@ -167,6 +167,24 @@ def test_a_stock_reader_that_hangs_up_keeps_the_place_while_its_stream_lingers(s
     stream.proxy = None
 
 
+@pytest.mark.parametrize("is_router", [False, True])
+def test_the_stream_of_a_go_client_that_hangs_up_lingers_only_if_that_is_a_router(site, monkeypatch, is_router):
+    monkeypatch.setattr(Pyro5.config, "ITER_STREAM_LINGER", 10 * WAIT_TIMEOUT)
+    site.serve(max_concurrency_of={"generate": 1})
+    client = site.stock()
+    with monkeypatch.context() as patch:
+        handshake = {"PCAB": b"\0", "PCFW": b"client"} if is_router else {"PCAB": b"\0"}
+        patch.setattr(Pyro5.api.current_context, "annotations", handshake)
+        client._pyroBind()
+    stream = client.generate()
+    client._pyroRelease()
+    if is_router:
+        client._pyroReconnect(tries=1)
+        assert len(list(stream)) == 2
+    assert len(list(site.proxy().generate())) == 2
+    stream.proxy = None
+
+
 def test_a_stream_whose_caller_has_left_before_its_opening_does_not_linger(site, monkeypatch):
     monkeypatch.setattr(Pyro5.config, "ITER_STREAM_LINGER", 10 * WAIT_TIMEOUT)
     model = site.serve(max_concurrency_of={"chat": 1})
