@@ -17,7 +17,7 @@ from .._codec._large import MessageBuffer, Pieces
 from .._codec._typing import Typing
 from .._codec._values import Serializer
 from .._codec._wire import HEADER_SIZE, MAX_HANDSHAKE_BYTES, Message, encode, encode_annotations, encode_large
-from .._io._runtime import RemoteStopIteration, Stream
+from .._io._runtime import RemoteStopIteration, Stream, check_deadline
 
 # A firewall may forget a connection and tell nobody. After these seconds without a reply, ping before the next call.
 TRUST_IDLE = 30.0
@@ -234,6 +234,8 @@ class Connection:
         await self.stream.send(b"", deadline)
         while self._unsent_pieces:
             await self.stream.send(self._unsent_pieces.pop(0), deadline)
+            if self._unsent_pieces:
+                check_deadline(deadline)
         self._is_sent = True
 
     async def receive(self, deadline: float, kind: int = protocol.MSG_RESULT) -> Message:
@@ -249,6 +251,8 @@ class Connection:
             reply = await self._read(deadline)
         while _annotations.DRAINING in reply.annotations:
             self.drain_notice_at = time.monotonic()
+            if not self._unread:
+                check_deadline(deadline)
             reply = await self._read(deadline)
         self.trusted_until = time.monotonic() + TRUST_IDLE
 
@@ -297,6 +301,8 @@ class Connection:
             while buffer.missing > 0:
                 buffer.add(await self.stream.receive(deadline))
                 self.piece_at = time.monotonic()
+                if buffer.missing > 0:
+                    check_deadline(deadline)
             received, self._incomplete = buffer.received(), None
 
         message.complete(received)

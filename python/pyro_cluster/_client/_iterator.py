@@ -19,6 +19,7 @@ from ._call import OUTER_DEADLINE
 from ._connection import Connection
 from ._member import TRANSPORT_ERRORS, Member
 from ._outcome import without_naming_error
+from ._outlier import Step
 from ._session import Session
 
 
@@ -48,8 +49,9 @@ class AsyncRemoteIterator:
         """How an item is decoded before ``convert`` gets it."""
         self.heeds_outer_deadline = False
         """Whether a served call that fetches an item passes its deadline on, as it does to a nested call."""
-        self._on_end: Callable[[bool], None] | None = None  # is told whether the generator has raised
+        self._on_end: Callable[[bool, Step], None] | None = None  # is told whether the generator has raised, and where
         self._has_raised = False
+        self._step = Step.FIRST_ITEM
         self._member = member
         self._connection = connection
         self._session = session if connection.pinned else None
@@ -108,6 +110,9 @@ class AsyncRemoteIterator:
         self._member.answered_at = time.monotonic()
         if not reply.flags & protocol.FLAGS_EXCEPTION:
             self._free.append(connection)
+            if self._step is Step.FIRST_ITEM:
+                self._step = Step.LATER_ITEM
+                self._member.failures.note_first_item()
             item = connection.decode(reply, self.typing)
             return self.convert(item) if self.convert else item
         try:
@@ -143,7 +148,7 @@ class AsyncRemoteIterator:
         else:
             self._member.release(self._connection)
         if self._on_end:
-            self._on_end(self._has_raised)
+            self._on_end(self._has_raised, self._step)
 
     def close(self) -> None:
         """End the iteration, also for a caller that is waiting for an item. It does not block."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import enum
 import time
 from collections.abc import Iterable
 
@@ -15,6 +16,14 @@ _FAILING_STREAK = 10
 _FAILING_FACTOR = 2  # Its failure rate must also be this many times its peer's.
 _HUNG_AFTER = 3  # calls without an answer, of which each was sent after the one before had ended
 _MIN_PENALTY, _MAX_PENALTY = 1.0, 30.0  # seconds between trial calls
+
+
+class Step(enum.Enum):
+    """What a member has failed at."""
+
+    CALL = "an ordinary call, or the opening of a stream"
+    FIRST_ITEM = "the first item of a stream"
+    LATER_ITEM = "a stream that has delivered items"
 
 
 class FailureRate:
@@ -32,6 +41,7 @@ class FailureRate:
         self._unanswered = 0
         self._unanswered_at = 0.0
         self._ended_streams = 0
+        self._first_item_at = 0.0  # when a stream last delivered its first item
         self._stream_finished_at = 0.0  # when a stream last ended without raising
         self._streaks: dict[str, int] = {}  # by method, the number of calls that have raised in a row
 
@@ -66,37 +76,39 @@ class FailureRate:
             self._unanswered += 1
             self._unanswered_at = time.monotonic()
 
+    def note_first_item(self) -> None:
+        self._first_item_at = time.monotonic()
+
     def note_end_of_stream(self, has_raised: bool) -> None:
         self._ended_streams += 1
         if not has_raised:
             self._stream_finished_at = time.monotonic()
 
-    def _last_success(self, of_stream: bool) -> float:
+    def _last_success(self, step: Step) -> float:
         """Return when the member last did what another has failed at.
 
         Opening a stream counts as a success. A member that has just joined must not seem better at streams only because
         few have ended there yet.
         """
-        if not of_stream:
+        if step is Step.CALL:
             return self._succeeded_at
-        return self._stream_finished_at if self._ended_streams >= _MIN_SAMPLES else 0.0
+        finished_at = self._stream_finished_at if self._ended_streams >= _MIN_SAMPLES else 0.0
+        return max(finished_at, self._first_item_at) if step is Step.FIRST_ITEM else finished_at
 
     def fail(
-        self, sent: float, group: Iterable[FailureRate], has_spare_zone: bool = False, is_of_stream: bool = False
+        self, sent: float, group: Iterable[FailureRate], has_spare_zone: bool = False, step: Step = Step.CALL
     ) -> None:
         """Count a failure. A spare zone gets no calls to compare with, so a hung member gives way to it without any."""
         self._samples += 1
         self._rate += _GAIN * (1 - self._rate)
-        if not is_of_stream:
+        if step is Step.CALL:
             self._call_rate += _GAIN * (1 - self._call_rate)
         now = time.monotonic()
         previous, self._failed_at = self._failed_at, now
         if sent <= self._ejected_at:  # A call that was sent before the ejection is not a trial call.
             return
         relapse = self.outlier or now < self._next_trial + _MAX_PENALTY
-        has_better_peer = any(
-            peer._last_success(is_of_stream) > previous and self._is_worse_than(peer, is_of_stream) for peer in group
-        )
+        has_better_peer = any(peer._last_success(step) > previous and self._is_worse_than(peer, step) for peer in group)
         self.outlier = has_better_peer or (self.is_hung and has_spare_zone)
         if self.outlier:
             self._penalty = min(max(2 * self._penalty, _MIN_PENALTY), _MAX_PENALTY) if relapse else _MIN_PENALTY
@@ -112,10 +124,10 @@ class FailureRate:
         """Report whether a method keeps raising here, unlike at the peer."""
         return self._streaks.get(method, 0) >= _FAILING_STREAK and self._rate > _FAILING_FACTOR * peer._rate
 
-    def _is_worse_than(self, peer: FailureRate, at_streams: bool) -> bool:
+    def _is_worse_than(self, peer: FailureRate, step: Step) -> bool:
         if peer.outlier or peer._samples < _MIN_SAMPLES:
             return False
-        own, theirs = (self._rate, peer._rate) if at_streams else (self._call_rate, peer._call_rate)
+        own, theirs = (self._call_rate, peer._call_rate) if step is Step.CALL else (self._rate, peer._rate)
         theirs /= 1 - (1 - _GAIN) ** peer._samples  # corrects for the start at 0
         return own >= max(theirs + _MARGIN, theirs * _PEER_FACTOR)
 

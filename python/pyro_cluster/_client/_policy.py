@@ -10,6 +10,7 @@ from .._io._runtime import log
 from ._attempt import Attempt
 from ._balancer import pick
 from ._member import Member
+from ._outlier import Step
 
 # Seconds after its last answer for which the leader is preferred. Clients with little traffic stay spread over the nodes.
 _FOLLOW_LEADER_FOR = 0.05
@@ -40,7 +41,7 @@ class Policy:
     def note_result(self, member: Member, sent: float) -> None:
         """Record that the method has returned. ``sent`` is the time at which the request was sent."""
 
-    def note_exception(self, attempt: Attempt, members: list[Member], is_of_stream: bool = False) -> None:
+    def note_exception(self, attempt: Attempt, members: list[Member], step: Step = Step.CALL) -> None:
         """The method has raised, or the generator that it returned has."""
 
     def note_failure(self, attempt: Attempt, members: list[Member]) -> None:
@@ -78,9 +79,9 @@ class Balanced(Policy):
     def note_result(self, member: Member, sent: float) -> None:
         member.failures.succeed(sent)
 
-    def note_exception(self, attempt: Attempt, members: list[Member], is_of_stream: bool = False) -> None:
+    def note_exception(self, attempt: Attempt, members: list[Member], step: Step = Step.CALL) -> None:
         attempt.member.failures.note_answer()
-        self._count_failure(attempt, members, is_of_stream)
+        self._count_failure(attempt, members, step)
 
     def note_failure(self, attempt: Attempt, members: list[Member]) -> None:
         self._leader = None
@@ -94,7 +95,7 @@ class Balanced(Policy):
         self._count_failure(attempt, members if is_broken_outlier else near)
         attempt.is_late = True
 
-    def _count_failure(self, attempt: Attempt, members: list[Member], is_of_stream: bool = False) -> None:
+    def _count_failure(self, attempt: Attempt, members: list[Member], step: Step = Step.CALL) -> None:
         failures = attempt.member.failures
         spares = (member for member in members if member.in_other_zone and member.is_healthy)
         has_spare_zone = not attempt.member.in_other_zone and any(spares)
@@ -102,7 +103,7 @@ class Balanced(Policy):
         if was_counted_as_late:
             return
         was_outlier = failures.outlier
-        failures.fail(attempt.sent, (member.failures for member in members), has_spare_zone, is_of_stream)
+        failures.fail(attempt.sent, (member.failures for member in members), has_spare_zone, step)
         if failures.outlier and not was_outlier:
             log.warning("%s fails far more often than the other members, and gets few calls", attempt.member.uri)
 
@@ -119,7 +120,7 @@ class Sticky(Policy):
     def note_result(self, member: Member, sent: float) -> None:
         self.preferred = member.location
 
-    def note_exception(self, attempt: Attempt, members: list[Member], is_of_stream: bool = False) -> None:
+    def note_exception(self, attempt: Attempt, members: list[Member], step: Step = Step.CALL) -> None:
         self.note_result(attempt.member, attempt.sent)
 
 

@@ -304,7 +304,7 @@ class Retries:
         if now >= slow.late_at:
             slow.late_at = math.inf
             has_queued = call.queues_at is not None
-            if not has_queued and not group.returns_stream.get(call.name):
+            if not has_queued:
                 group.policy.note_late(slow, group.members)
 
         has_hedge = len(call.attempts) > 1 or (self.hedge is not None and self.hedge not in call.waits)
@@ -319,7 +319,7 @@ class Retries:
         ]
         if not candidates or not self._pay(is_hedge=True):
             return None
-        self.hedge = group.policy.pick(candidates, call.name)
+        self.hedge = group.policy.pick(candidates, call.name, group.returns_stream.get(call.name, False))
         return self.hedge
 
     def _member_for_hedge(self) -> Member | None:

@@ -30,6 +30,7 @@ from ._iterator import AsyncRemoteIterator
 from ._member import TRANSPORT_ERRORS, Member
 from ._multiplexing import prepare_attempt
 from ._outcome import RAISED, RETURNED, Declined, Failed, Outcome, Pushback, classify, without_naming_error
+from ._outlier import Step
 from ._retries import Retries
 from ._route import Route, contract_for, is_offered
 from ._tracer import Ending
@@ -389,12 +390,12 @@ class SlowPath:
         raise call.failure(self._group.name, "its repetition was rejected")
 
 
-def _note_end_of_stream(group: Group, attempt: Attempt, method: str, has_raised: bool) -> None:
+def _note_end_of_stream(group: Group, attempt: Attempt, method: str, has_raised: bool, step: Step) -> None:
     """Record how a generator has ended. Its opening proves little, since its body had not run by then."""
     attempt.member.failures.note_end_of_stream(has_raised)
     if has_raised:
         attempt.member.failures.extend_streak(method)
-        group.policy.note_exception(attempt, group.members, is_of_stream=True)
+        group.policy.note_exception(attempt, group.members, step)
     else:
         attempt.member.failures.end_streak(method)
 

@@ -169,6 +169,12 @@ def time_left(deadline: float) -> float | None:
     return None if deadline == math.inf else max(deadline - time.monotonic(), 0.0)
 
 
+def check_deadline(deadline: float) -> None:
+    """Raise as a stream does at its deadline. A stream raises only while it waits, so a steady transfer must call this."""
+    if time.monotonic() >= deadline:
+        raise TimeoutError("timed out")
+
+
 def is_deadline(error: BaseException) -> bool:
     """Report whether a stream has only reached its deadline. With an errno, TCP has given up the connection."""
     return isinstance(error, TimeoutError) and not error.errno

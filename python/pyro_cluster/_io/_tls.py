@@ -10,7 +10,7 @@ import ssl
 from collections.abc import Callable
 from typing import cast
 
-from ._runtime import PushingStream, Stream
+from ._runtime import PushingStream, Stream, check_deadline
 
 _RECORD_SIZE = 16384
 _WRITE_SIZE = 16 * _RECORD_SIZE
@@ -57,6 +57,8 @@ class TLSStream:
             await self._stream.send(b"", deadline)
         while self._unsent:
             await self._stream.send(self._encrypt_next(), deadline)
+            if self._unsent:
+                check_deadline(deadline)
 
     def send_nowait(self, data: bytes) -> None:
         written = self._tls.write(data)

@@ -397,6 +397,34 @@ async def test_the_loser_of_a_hedge_leaves_the_connection_open(site, monkeypatch
 
 
 @on_loop
+async def test_a_cancelled_call_gets_a_stub_in_place_of_its_reply(site):
+    service, sizes = site.serve(), []
+    proxy = site.proxy(site.relay(lambda data: sizes.append(len(data)) or [data]).uri)
+    kept, cancelled = start([proxy.hold_sized(3), proxy.hold_sized(1_000_000)])
+    await until(lambda: len(service.held) == 2)
+    cancelled.cancel()
+    await asyncio.wait([cancelled])
+    await proxy.port()  # The server has read the cancellation when it answers this.
+    service.release()
+    assert await kept == "xxx"
+    assert await asyncio.gather(*(proxy.hold_sized(n) for n in range(5))) == ["x" * n for n in range(5)]
+    assert sum(sizes) < 100_000
+
+
+@pytest.mark.parametrize("multiplex", [False, True])
+@on_loop
+async def test_a_call_ends_at_its_timeout_while_its_reply_keeps_arriving(site, multiplex):
+    site.serve()
+    cluster = site.connect(multiplex=multiplex)
+    await cluster.proxy(site.name).port()
+    call = asyncio.ensure_future(cluster.proxy(site.name, timeout=0.3).text(10_000_000))
+    while not call.done():
+        time.sleep(0.02)  # noqa: ASYNC251 - each turn of this busy loop reads a small part of the reply
+        await asyncio.sleep(0)
+    assert isinstance(call.exception(), pc.OutcomeUnknown)
+
+
+@on_loop
 async def test_a_key_keeps_its_member(site):
     services, proxy = [site.serve(), site.serve()], site.proxy()
     ports = await asyncio.gather(*(pc.by_key(proxy, "ann").note(n) for n in range(50)))

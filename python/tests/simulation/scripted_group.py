@@ -50,6 +50,9 @@ class Shop:
         yield self._member
         yield self._work()
 
+    def feed(self):
+        yield from itertools.repeat(self._work())
+
     def look_up(self):
         raise KeyError
 

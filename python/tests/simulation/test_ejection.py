@@ -49,6 +49,31 @@ def test_a_member_whose_streams_fail_gets_at_most_its_share(group, peers_take):
     assert members.count(0) < 0.42 * len(members)  # a third, plus chance and the calls until it is known to fail
 
 
+@in_group()
+def test_a_member_whose_streams_fail_at_their_first_item_is_ejected_while_those_of_its_peers_stay_open(group):
+    group.errors[0] = ValueError
+    proxy, streams = group.proxy(timeout=1), []
+
+    def subscribe():
+        streams.append(stream := proxy.feed())
+        return next(stream)
+
+    results = group.load(subscribe, rate=20, seconds=10)
+    assert sum(isinstance(result, ValueError) for result, _ in results[100:]) < 15
+    for stream in streams:
+        stream.close()
+
+
+@in_group()
+def test_streams_that_all_raise_at_their_first_item_eject_nobody_when_a_member_joins(group, caplog):
+    group.seconds, group.errors = [4] * 3, [TimeoutError] * 3
+    late, group.entries[2] = group.entries[2], {}
+    group.scheduler.spawn(lambda: group.change(2, **late), after=9)
+    group.load(lambda: next(group.proxy(timeout=30).feed()), rate=20, seconds=15)
+    assert set(group.ran_at()) == {0, 1, 2}
+    assert "fails far more often" not in caplog.text
+
+
 @pytest.mark.parametrize("fault", ["raises", "hangs"])
 @in_group()
 def test_a_member_that_cannot_open_streams_is_ejected_while_those_of_its_peers_stay_open(group, fault):

@@ -36,6 +36,18 @@ def test_other_calls_get_no_hedge(group, method, options):
 
 
 @in_group()
+def test_the_opening_of_a_stream_is_hedged_each_time(group):
+    slow_down_first(group)
+    proxy = group.proxy(hedge_after=0.05)
+    for _ in range(3):
+        stream, took = group.timed(proxy.subscribe)
+        assert next(stream) in (1, 2)
+        assert took < 0.1
+        stream.close()
+    assert group.ran_at().count(0) > 1
+
+
+@in_group()
 def test_an_idempotent_method_is_hedged_if_its_server_allows_that(group):
     for daemon in group.daemons:
         daemon._contracts += b"idempotent hedged\n"
