@@ -128,7 +128,7 @@ func (cs *cursors) lettersBefore(ctx context.Context, dead *fsm.Topic, x *fsm.Cu
 		if !found || e.Letter == nil { // it has just been purged, or this node lacks its file
 			continue
 		}
-		letter := jobview.Letter{LetterID: e.ID, Died: time.Unix(0, e.Time), Attempts: e.Letter.Attempts, Error: e.Letter.Error}
+		letter := jobview.Letter{LetterID: e.ID, Offset: number, Died: time.Unix(0, e.Time), Attempts: e.Letter.Attempts, Error: e.Letter.Error}
 		letter.Content = decodedContent(dead.Name, &e)
 		letter.ID = e.Letter.ID
 		letters = append(letters, letter)

@@ -35,7 +35,12 @@ const waitTimeout = 20 * time.Second
 // cluster starts nodes.
 func cluster(t *testing.T, size int) *spawn.Cluster {
 	t.Helper()
-	c := &spawn.Cluster{Program: e2e.Program(t), Dir: t.TempDir()}
+	return start(t, &spawn.Cluster{Program: e2e.Program(t), Dir: t.TempDir()}, size)
+}
+
+// start is cluster for nodes with settings of their own.
+func start(t *testing.T, c *spawn.Cluster, size int) *spawn.Cluster {
+	t.Helper()
 	t.Cleanup(func() {
 		if err := c.Stop(killed); err != nil {
 			t.Log(err)
@@ -73,7 +78,7 @@ type tab struct {
 }
 
 // launch starts a browser, which ends with the test.
-func launch(t *testing.T) context.Context {
+func launch(t *testing.T, more ...chromedp.ExecAllocatorOption) context.Context {
 	t.Helper()
 	opts := append(chromedp.DefaultExecAllocatorOptions[:],
 		chromedp.ExecPath("chromium"), chromedp.DisableGPU, chromedp.Flag("disable-quic", true), chromedp.Flag("disable-component-update", true))
@@ -86,7 +91,7 @@ func launch(t *testing.T) context.Context {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { os.RemoveAll(tmp) })
-	opts = append(opts, chromedp.Env("TMPDIR="+tmp))
+	opts = append(append(opts, more...), chromedp.Env("TMPDIR="+tmp))
 	allocator, end := chromedp.NewExecAllocator(context.Background(), opts...)
 	ctx, cancel := chromedp.NewContext(allocator)
 	t.Cleanup(func() { cancel(); end() })
@@ -186,6 +191,16 @@ func (x *tab) await(d time.Duration, selector, text string) {
 		case <-ctx.Done():
 			x.t.Fatalf("%s does not say %q within %v\nthe page has\n%s", selector, text, d, x.text("body"))
 		case <-time.After(20 * time.Millisecond):
+		}
+	}
+}
+
+// until waits until a condition is true.
+func (x *tab) until(what, condition string) {
+	x.t.Helper()
+	for deadline := time.Now().Add(waitTimeout); !eval[bool](x, condition); time.Sleep(20 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			x.t.Fatalf("want that %s\nthe page has\n%s", what, x.text("body"))
 		}
 	}
 }

@@ -128,6 +128,7 @@ func TestJobs(t *testing.T) {
 	x.await(waitTimeout, "#workers", "None is connected")
 	x.click(`#letters td.do a`)
 	x.await(waitTimeout, "h1", "Requeue a dead letter of builders?")
+	x.await(waitTimeout, "#letter", "report-17")
 	x.shot("requeue")
 	x.click("main form button")
 	x.await(waitTimeout, "#note", "1 job was requeued")

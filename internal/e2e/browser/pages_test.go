@@ -162,7 +162,7 @@ func TestPages(t *testing.T) {
 			{"/name?name=shop.till", "#about", "total", "name"},
 			{"/name?name=clock", "#history", "registered", ""},
 			{"/services", "#services", "degraded", "services"},
-			{"/locks", "#locks", "worker-2", "locks"},
+			{"/locks", "#locks", ", pid ", "locks"},
 			{"/events", "#durable", "orders", "events"},
 			{"/topic?name=orders", "#events", "Two Chairs", "topic"},
 			{"/calls", "#busiest", "entry", "calls"},
@@ -288,6 +288,7 @@ func TestManyNames(t *testing.T) {
 	}
 	x.click("a[rel=next]")
 	x.await(waitTimeout, "#found", "flat00100")
+	x.until("the next names begin at the top", "scrollY === 0")
 
 	// All by keys: search, go to what was found, open a branch.
 	x.shortcut("/")
@@ -327,11 +328,10 @@ func TestLive(t *testing.T) {
 		x.await(waitTimeout, "#live .state.ok", "Live")
 		ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 		defer cancel()
-		for i := 0; !strings.Contains(x.text("#events"), "<b>hello</b>"); i++ { // until the node has subscribed
-			if err := topics.Publish(ctx, topic, fmt.Sprintf("<b>hello</b> %d", i)); err != nil {
-				t.Fatal(err)
-			}
+		if err := topics.Publish(ctx, topic, "<b>hello</b>"); err != nil {
+			t.Fatal(err)
 		}
+		x.await(waitTimeout, "#events", "<b>hello</b>")
 	}
 	x.clean()
 

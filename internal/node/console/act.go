@@ -6,6 +6,7 @@ import (
 	"crypto/hmac"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"net/url"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/jobview"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/deadline"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
@@ -45,7 +47,12 @@ type plan struct {
 }
 
 // errGone means that the target of a change no longer exists.
-var errGone = errors.New("it is not there any more")
+const errGone refusal = "it is not there any more"
+
+// refusal is the error of a change that has certainly not been made.
+type refusal string
+
+func (r refusal) Error() string { return string(r) }
 
 // planFor returns the change that a request asks for.
 func (p *Page) planFor(q url.Values) (*plan, error) {
@@ -170,7 +177,10 @@ func (p *Page) planDrain(now *clusterState) (*plan, error) {
 		if reason != "" {
 			text += " (" + reason + ")"
 		}
-		return title(self) + " is drained.", p.opts.Load.Drain(text)
+		if err := p.opts.Load.Drain(text); err != nil {
+			return "", refusal(err.Error())
+		}
+		return title(self) + " is drained.", nil
 	}
 	return x, nil
 }
@@ -269,11 +279,13 @@ func apply(ctx context.Context, n Node, c fsm.Command) error {
 // planPage is the confirmation page of a change.
 type planPage struct {
 	*plan
-	Token  string
-	Fields url.Values // the request parameters that identify the change
-	Again  bool       // the plan has changed since the user saw it
-	Reason string
-	Failed string
+	Token   string
+	Fields  url.Values // the request parameters that identify the change
+	Again   bool       // the plan has changed since the user saw it
+	Reason  string
+	Failed  string
+	Refused bool            // the change has failed without any effect
+	Letter  *jobview.Letter // the dead letter that is requeued; nil if there is none to show
 }
 
 // confirm shows what a change will do.
@@ -288,17 +300,8 @@ func (p *Page) confirm(w http.ResponseWriter, r *http.Request) {
 // mayKnow refuses a request about a name or a topic that the user may not see, since the response would
 // reveal whether it exists.
 func (p *Page) mayKnow(w http.ResponseWriter, r *http.Request, q url.Values) bool {
-	var err error
-	if name := q.Get("name"); name != "" {
-		err = p.may(r.Context(), "lookup", name)
-	}
-	if topic := q.Get("topic"); topic != "" && err == nil {
-		err = p.may(r.Context(), "subscribe", topic)
-	}
-	if err != nil {
-		p.refuse(w, r, http.StatusForbidden, "%v", err)
-	}
-	return err == nil
+	name, topic := q.Get("name"), q.Get("topic")
+	return (name == "" || p.permits(w, r, "lookup", name)) && (topic == "" || p.permits(w, r, "subscribe", topic))
 }
 
 // askFor shows the confirmation form of a change.  with can adjust the page before it is rendered.
@@ -307,11 +310,8 @@ func (p *Page) askFor(w http.ResponseWriter, r *http.Request, q url.Values, with
 		return
 	}
 	x, err := p.planFor(q)
-	if err == nil && !p.allows(r.Context(), x.action, x.name) {
-		if err := p.may(r.Context(), x.action, x.name); err != nil {
-			p.refuse(w, r, http.StatusForbidden, "%v", err)
-			return
-		}
+	if err == nil && !p.allows(r.Context(), x.action, x.name) && !p.permits(w, r, x.action, x.name) {
+		return
 	}
 	if err != nil {
 		p.refuse(w, r, http.StatusNotFound, "This cannot be done: %v.", err)
@@ -319,6 +319,9 @@ func (p *Page) askFor(w http.ResponseWriter, r *http.Request, q url.Values, with
 	}
 	page := &planPage{plan: x, Fields: subject(q)}
 	page.Token = p.tokenOf(r, page.Fields, x)
+	if q.Get("do") == "requeue" {
+		page.Letter = p.letterOf(r.Context(), q)
+	}
 	with(page)
 	f := p.frame(r, x.Title, "")
 	f.Refresh, f.Page = 0, page
@@ -334,7 +337,7 @@ func (p *Page) tokenOf(r *http.Request, fields url.Values, x *plan) string {
 // subject returns the fields that say which change is meant.
 func subject(q url.Values) url.Values {
 	fields := url.Values{}
-	for _, key := range []string{"do", "node", "name", "member", "topic", "group", "letter"} {
+	for _, key := range []string{"do", "node", "name", "member", "topic", "group", "letter", "offset"} {
 		if q.Has(key) {
 			fields.Set(key, q.Get(key))
 		}
@@ -364,8 +367,7 @@ func (p *Page) change(w http.ResponseWriter, r *http.Request) {
 		p.refuse(w, r, http.StatusNotFound, "This cannot be done: %v.", err)
 		return
 	}
-	if err := p.may(r.Context(), x.action, x.name); err != nil {
-		p.refuse(w, r, http.StatusForbidden, "%v", err)
+	if !p.permits(w, r, x.action, x.name) {
 		return
 	}
 	if x.Blocked != "" || !hmac.Equal([]byte(r.PostForm.Get("token")), []byte(p.tokenOf(r, q, x))) {
@@ -381,16 +383,27 @@ func (p *Page) change(w http.ResponseWriter, r *http.Request) {
 		attrs = append(attrs, "topic", q.Get("topic"), "group", q.Get("group"), "letter", q.Get("letter"))
 	}
 	if err != nil {
-		p.opts.Logger.Warn("web UI: change failed", append(attrs, "error", err)...)
-		p.askFor(w, r, q, func(page *planPage) { page.Failed, page.Reason = err.Error(), reason })
+		p.logChange(ctx, slog.LevelWarn, "web UI: change failed", append(attrs, "error", err))
+		p.askFor(w, r, q, func(page *planPage) {
+			_, page.Refused = errors.AsType[refusal](err)
+			page.Failed, page.Reason = err.Error(), reason
+		})
 		return
 	}
-	p.opts.Logger.Info("web UI: change made", attrs...)
+	p.logChange(ctx, slog.LevelInfo, "web UI: change made", attrs)
 	back, _ := url.Parse(x.Back) // planFor builds only valid URLs
 	to := back.Query()
 	to.Set("note", p.flashMessages.leave(did))
 	back.RawQuery = to.Encode()
 	http.Redirect(w, r, back.String(), http.StatusSeeOther)
+}
+
+// logChange logs a change whatever the minimum log level is.  The form promises to record the reason, and
+// most changes have no history.
+func (p *Page) logChange(ctx context.Context, level slog.Level, message string, attrs []any) {
+	record := slog.NewRecord(time.Now(), level, message, 0)
+	record.Add(attrs...)
+	_ = p.opts.Logger.Handler().Handle(ctx, record) // as in slog.Logger, there is nowhere to report an error
 }
 
 // audit reports the outcome of a change.  It takes the target from the plan, because a form may

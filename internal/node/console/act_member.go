@@ -3,7 +3,6 @@ package console
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
@@ -39,9 +38,9 @@ func planDrainMember(n Node, group, id string, drain bool) (*plan, error) {
 		case fsm.UnknownName:
 			err = errGone
 		case fsm.ConditionFailed:
-			err = errors.New("no other member is ready to take the calls")
+			err = refusal("no other member is ready to take the calls")
 		case fsm.FormatNeeded:
-			err = errors.New("all nodes must be upgraded first")
+			err = refusal("all nodes must be upgraded first")
 		}
 		return member + did, err
 	}

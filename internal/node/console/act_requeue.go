@@ -2,8 +2,12 @@ package console
 
 import (
 	"context"
+	"net/url"
+	"slices"
+	"strconv"
 	"strings"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/jobview"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
 )
 
@@ -48,4 +52,28 @@ func (p *Page) planRequeue(n Node, topic, group, letter string) (*plan, error) {
 		return display.GroupedCount(jobs, "job") + does(jobs, " was", " were") + " requeued.", err
 	}
 	return x, nil
+}
+
+// letterOf returns the dead letter that a request wants to requeue, or nil if the user cannot read it.
+// The request's offset says where to look.  Without one, only the latest letters are searched.
+func (p *Page) letterOf(ctx context.Context, q url.Values) *jobview.Letter {
+	id := q.Get("letter")
+	if id == "" {
+		return nil
+	}
+	query := jobview.Query{Topic: q.Get("topic"), Group: q.Get("group")}
+	if offset, err := strconv.ParseUint(q.Get("offset"), 10, 64); err == nil {
+		query.LettersBefore = offset + 1
+	}
+	ctx, cancel := context.WithTimeout(ctx, groupWait)
+	defer cancel()
+	g, err := p.jobs().ConsumerGroup(ctx, query)
+	if err != nil {
+		return nil
+	}
+	i := slices.IndexFunc(g.Letters, func(l jobview.Letter) bool { return l.LetterID == id })
+	if i < 0 {
+		return nil
+	}
+	return &g.Letters[i]
 }

@@ -48,7 +48,7 @@ func timeline(episodes []episode, marks []Mark) (all []happening) {
 	return all
 }
 
-type counts struct{ All, Groups, Members, Silent int }
+type counts struct{ All, Groups, Members, Unreachable, Unready, Drained int }
 
 type nodeRow struct {
 	member
@@ -122,7 +122,7 @@ func (p *Page) visibleCounts(ctx context.Context, now *clusterState) counts {
 	if !allowed("*") {
 		names = p.lookups.countAmong(n.LocalView(), allowed)
 	}
-	return counts{names.all, names.groups, names.members, names.members - names.alive}
+	return counts{names.all, names.groups, names.members, names.unreachable, names.unready, names.drained}
 }
 
 // rowOf summarizes the status of a node.

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/jobview"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/outcomes"
@@ -47,8 +48,7 @@ func (p *Page) showGroup(w http.ResponseWriter, r *http.Request) {
 	}
 	query := r.URL.Query()
 	q := jobview.Query{Topic: topic.Fold(query.Get("topic")), Group: query.Get("name")}
-	if err := p.may(r.Context(), "subscribe", q.Topic); err != nil {
-		p.refuse(w, r, http.StatusForbidden, "%v", err)
+	if !p.permits(w, r, "subscribe", q.Topic) {
 		return
 	}
 	if query.Has("before") {
@@ -61,7 +61,7 @@ func (p *Page) showGroup(w http.ResponseWriter, r *http.Request) {
 	}
 	now := p.watch.clusterState.Load()
 	if now == nil {
-		p.refuse(w, r, http.StatusServiceUnavailable, "This node is starting.")
+		p.refuseAsStarting(w, r)
 		return
 	}
 
@@ -112,16 +112,20 @@ func (*groupPage) TopicURL(topic string) string { return topicURL(topic) }
 // WaitingCount returns the number of waiting jobs.  The table may list fewer.
 func (x *groupPage) WaitingCount() uint64 { return x.Ready + x.Delayed }
 
-// Headline returns the line of an error that says what went wrong, truncated if it is long.
-func (*groupPage) Headline(text string) string {
-	line := []rune(mainLine(text))
-	if len(line) > maxHeadline {
-		return string(line[:maxHeadline]) + "…"
-	}
-	return string(line)
-}
+// headline returns the line of an error that says what went wrong, truncated if it is long.
+func headline(text string) string { return truncated(mainLine(text), maxHeadline) }
 
-const maxHeadline = 200 // characters
+// excerpt returns as much of a job's data as a row of a table has room for.
+func excerpt(text string) string { return truncated(text, maxExcerpt) }
+
+const maxHeadline, maxExcerpt = 200, 100 // characters
+
+func truncated(text string, length int) string {
+	if utf8.RuneCountInString(text) <= length {
+		return text
+	}
+	return fmt.Sprintf("%.*s…", length, text)
+}
 
 // groupMargin matches what Python draws to the left of the tracebacks in an ExceptionGroup.
 var groupMargin = regexp.MustCompile(`(?m)^ +(\| |\+ Exception Group )`)

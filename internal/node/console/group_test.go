@@ -3,6 +3,7 @@ package console_test
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"net/http"
 	"slices"
 	"strings"
@@ -153,6 +154,35 @@ func TestRequeueButton(t *testing.T) {
 		joe.post("/change", one)
 		if want := []string{"reports builders 7/1", "reports builders "}; !slices.Equal(b.requeued, want) {
 			t.Errorf("got %q, want %q", b.requeued, want)
+		}
+	})
+}
+
+func TestDeadLetterIsShownWhole(t *testing.T) {
+	inBubble(t, func(t *testing.T, n *consoletest.Node) {
+		b, joe := newBuilders(n), &person{t: t, name: "joe"}
+		data := strings.Repeat("é", 300) + "<end>"
+		b.group.Letters[0].Message, b.group.Letters[0].Offset = data, 12
+		joe.page = n.Serve(joe.options(console.Options{Events: b}))
+		wantText(t, joe.page, groupPath, strings.Repeat("é", 100)+"… "+data)
+		if page := get(joe.page, groupPath).Body.String(); !strings.Contains(page, "&amp;offset=12") {
+			t.Errorf("the link does not say where the letter is:\n%s", page)
+		}
+		wantText(t, joe.page, "/change?do=requeue&topic=reports&group=builders&letter=7/1&offset=12", data, "after 3 attempts Error LookupError")
+	})
+}
+
+func TestReasonIsLoggedAtAnyLevel(t *testing.T) {
+	inBubble(t, func(t *testing.T, n *consoletest.Node) {
+		var log strings.Builder
+		joe := &person{t: t, name: "joe"}
+		joe.page = n.Serve(joe.options(console.Options{Events: newBuilders(n), Logger: slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelError}))}))
+		synctest.Wait()
+		fields := form(get(joe.page, "/change?do=requeue&topic=reports&group=builders").Body.String())
+		fields.Set("reason", "fixed")
+		joe.post("/change", fields)
+		if !strings.Contains(log.String(), "by=joe reason=fixed topic=reports") {
+			t.Errorf("got the log %q", log.String())
 		}
 	})
 }

@@ -3,9 +3,11 @@ package console_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/console"
@@ -66,4 +68,16 @@ func TestFirstPageCountsOnlyVisibleNames(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestHistoryDoesNotCountHiddenGroups(t *testing.T) {
+	inBubble(t, func(t *testing.T, n *consoletest.Node) {
+		p := n.Serve(console.Options{Authorize: func(context.Context, string, string) error { return errors.New("refused") }})
+		synctest.Wait()
+		for i := range 15 {
+			addGroup(n, fmt.Sprint("hidden", i), fsm.Alive, fsm.Suspect)
+		}
+		time.Sleep(3 * time.Second)
+		wantText(t, p, "/", "Object groups 0", "No problems, and no changes of nodes or group members.")
+	})
 }

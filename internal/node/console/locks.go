@@ -27,7 +27,7 @@ func (p *Page) showLocks(w http.ResponseWriter, r *http.Request) {
 	n := p.current()
 	allowed, err := p.allowed(r.Context(), "lock")
 	if n == nil || err != nil {
-		p.refuse(w, r, http.StatusServiceUnavailable, "This node is starting.")
+		p.refuseAsStarting(w, r)
 		return
 	}
 	v, x := n.LocalView(), &locksPage{list: newList[lockRow](r)}

@@ -1,7 +1,6 @@
 package console
 
 import (
-	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -113,7 +112,8 @@ func (m *marks) follow(v *fsm.View, after uint64) uint64 {
 			}
 		}
 	}
-	for _, of := range order[:min(len(order), 10)] { // limited, since a dead machine affects each of its groups
+	// A dead machine affects each of its groups.  No mark counts the rest, which the user may not be allowed to see.
+	for _, of := range order[:min(len(order), 10)] {
 		text := display.GroupedCount(counts[of], "member") + " of " + of.group
 		if of.health == fsm.Suspect {
 			text += does(counts[of], " is out of service", " are out of service")
@@ -121,9 +121,6 @@ func (m *marks) follow(v *fsm.View, after uint64) uint64 {
 			text += does(counts[of], " has recovered", " have recovered")
 		}
 		m.add(Mark{Time: time.Now(), Bad: of.health == fsm.Suspect, Text: text, Name: of.group})
-	}
-	if more := len(order) - 10; more > 0 {
-		m.add(Mark{Time: time.Now(), Bad: true, Text: fmt.Sprintf("Members of %d more groups changed their state", more)})
 	}
 	return v.Revision()
 }

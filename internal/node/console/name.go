@@ -12,13 +12,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/outcomes"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
 	"github.com/pyro-cluster/pyro-cluster/naming"
-	"github.com/pyro-cluster/pyro-cluster/naming/nameserver"
 )
 
-const (
-	maxHistory   = 50                     // changes of a name that are shown
-	replicasWait = 300 * time.Millisecond // timeout for the leader's reply
-)
+const replicasWait = 300 * time.Millisecond // timeout for the leader's reply
 
 // namePage is about one name.
 type namePage struct {
@@ -42,6 +38,7 @@ type namePage struct {
 	ShowErrors bool                // whether to show error texts, which may quote callers' data
 	GoObject   *diagnosis.GoObject // nil unless the group's members are the replicas of a Go object
 	Unserved   bool                // it is a replicated Go object without replicas
+	Expired    bool                // it is a group whose servers have all died
 	Offers     *offer
 	History    []historyRow
 	// Forgot reports that the name is older than the registry's history.
@@ -70,11 +67,10 @@ type contractRow struct{ Method, Text string }
 func (p *Page) showName(w http.ResponseWriter, r *http.Request) {
 	n, name := p.current(), r.URL.Query().Get("name")
 	if n == nil {
-		p.refuse(w, r, http.StatusServiceUnavailable, "This node is starting.")
+		p.refuseAsStarting(w, r)
 		return
 	}
-	if err := p.may(r.Context(), "lookup", name); err != nil {
-		p.refuse(w, r, http.StatusForbidden, "%v", err)
+	if !p.permits(w, r, "lookup", name) {
 		return
 	}
 	v := n.LocalView()
@@ -85,8 +81,7 @@ func (p *Page) showName(w http.ResponseWriter, r *http.Request) {
 	t, isReplicated := v.Topic(naming.ReplicatedPrefix + name)
 	x.History = history(v, name)
 	if now := p.watch.clusterState.Load(); now != nil {
-		x.Verdict = now.verdictsByObject()[name]
-		x.VerdictLevel = healthOf(x.Verdict).Level
+		x.Verdict, x.VerdictLevel = now.verdictOn(name)
 	}
 	switch {
 	case isEntry:
@@ -109,7 +104,9 @@ func (p *Page) showName(w http.ResponseWriter, r *http.Request) {
 	case isReplicated:
 	case diagnosis.IsGoObject(v, name):
 		x.Unserved = true
-	case len(x.History) == 0:
+	case hasExpired(v, name):
+		x.Expired = true
+	case len(x.History) == 0 && x.Verdict.Kind == "":
 		p.refuse(w, r, http.StatusNotFound, "Nothing is registered as %s.", name)
 		return
 	}
@@ -132,6 +129,15 @@ func (p *Page) showName(w http.ResponseWriter, r *http.Request) {
 	x.MayLeave = f.Who != "" && isGroup && p.allows(r.Context(), "register", name)
 	f.Page = x
 	p.show(w, http.StatusOK, "name.html", f)
+}
+
+func hasExpired(v *fsm.View, group string) bool {
+	for g := range v.ExpiredGroups(time.Now().UnixNano()) {
+		if g.Name == group {
+			return true
+		}
+	}
+	return false
 }
 
 // IsCallable reports whether clients may call a method.  Only the nodes transfer a replica's state.
@@ -202,26 +208,4 @@ func (x *namePage) readContract() {
 		}
 	}
 	x.Tags = tags
-}
-
-type historyRow struct {
-	nameserver.ChangeRecord
-	At time.Time
-}
-
-// history returns the latest changes of a name, the latest first.
-func history(v *fsm.View, name string) (list []historyRow) {
-	changes, err := v.Since(v.Oldest())
-	if err != nil {
-		return nil // Stored data: a state of format 0 has no history
-	}
-	for i := len(changes) - 1; i >= 0 && len(list) < maxHistory; i-- {
-		if changes[i].Name != name {
-			continue
-		}
-		if record := nameserver.RecordOf(&changes[i]); record.Action != "" {
-			list = append(list, historyRow{record, time.Unix(0, changes[i].Time)})
-		}
-	}
-	return list
 }

@@ -48,7 +48,7 @@ func (p *Page) showNames(w http.ResponseWriter, r *http.Request) {
 	n := p.current()
 	allowed, err := p.allowed(r.Context(), "lookup")
 	if n == nil || err != nil {
-		p.refuse(w, r, http.StatusServiceUnavailable, "This node is starting.")
+		p.refuseAsStarting(w, r)
 		return
 	}
 	v, query := n.LocalView(), r.URL.Query()

@@ -78,8 +78,9 @@ type Events interface {
 	Topics(ctx context.Context) ([]Topic, error)
 	// Latest returns the last n events of a durable topic.
 	Latest(ctx context.Context, topic string, n int) ([]Event, error)
-	// Listen calls heard with the events of a topic as they come, until ctx ends.
-	Listen(ctx context.Context, topic string, heard func(Event)) error
+	// Listen calls subscribed, and then heard with each event of a topic.  It returns when ctx ends, and
+	// when it has lost events.
+	Listen(ctx context.Context, topic string, subscribed func(), heard func(Event)) error
 }
 
 // Options configure a [Page].  The functions are called concurrently.

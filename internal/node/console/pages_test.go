@@ -397,7 +397,8 @@ func (s *speaker) Topics(context.Context) ([]console.Topic, error) {
 	return []console.Topic{{Name: "chat", Subscribers: 2, Published: 3}}, nil
 }
 func (s *speaker) Latest(context.Context, string, int) ([]console.Event, error) { return s.events, nil }
-func (s *speaker) Listen(_ context.Context, _ string, heard func(console.Event)) error {
+func (s *speaker) Listen(_ context.Context, _ string, subscribed func(), heard func(console.Event)) error {
+	subscribed()
 	for _, e := range s.events {
 		heard(e)
 	}
@@ -419,7 +420,7 @@ func TestLiveEvents(t *testing.T) {
 		w := get(p, "/topic/live?name=chat")
 		got := w.Body.String()
 		if w.Header().Get("Content-Type") != "text/event-stream" || strings.Count(got, "\ndata: {") > 20 ||
-			!strings.HasSuffix(got, "event: trouble\ndata: the event server has gone\n\n") {
+			!strings.HasSuffix(got, "event: missed\ndata: 80\n\nevent: trouble\ndata: the event server has gone\n\n") {
 			t.Errorf("got %v\n%s", w.Header(), got)
 		}
 	})

@@ -27,7 +27,7 @@ var pages embed.FS
 var functions = template.FuncMap{
 	"asset": assetPath, "ago": ago, "in": until, "bytes": size, "number": number, "plural": display.GroupedCount, "rate": rate,
 	"clock": clock, "took": duration, "stamp": func(t time.Time) string { return t.Format(time.RFC3339) }, "day": day, "commands": commands,
-	"lasted": lasted, "shell": shellCommand, "plain": display.ErrorText, "where": where,
+	"lasted": lasted, "shell": shellCommand, "plain": display.ErrorText, "where": where, "headline": headline, "excerpt": excerpt,
 	"seconds": func(s float64) time.Duration { return time.Duration(s) * time.Second },
 }
 
@@ -63,7 +63,7 @@ func assetPath(name string) string {
 type frame struct {
 	Title string
 	Tab   string // the active tab of the navigation
-	// Refresh is how often the script asks for the page again.  0 means never.
+	// Refresh is how often the script asks for the page again.  With 0 it updates only the header.
 	Refresh time.Duration
 	Self    string // title of this node
 	Others  []link // links to the UIs of the other live nodes
@@ -150,11 +150,33 @@ func withoutReordering(page []byte) []byte {
 	}, page)
 }
 
-// refuse renders an error page.
+// refuse renders an error page.  It keeps refreshing if the page may yet appear.  A denied request is not
+// repeated, since each attempt goes into the audit log.
 func (p *Page) refuse(w http.ResponseWriter, r *http.Request, status int, format string, args ...any) {
 	f := p.frame(r, http.StatusText(status), "")
 	f.Error, f.Refresh = fmt.Sprintf(format, args...), 0
+	if r.Method == http.MethodGet && (status == http.StatusServiceUnavailable || status == http.StatusNotFound) {
+		f.Refresh = namesRefresh
+	}
 	p.show(w, status, "error.html", f)
+}
+
+func (p *Page) refuseAsStarting(w http.ResponseWriter, r *http.Request) {
+	p.refuse(w, r, http.StatusServiceUnavailable, "This node is starting.")
+}
+
+// permits reports whether the user may perform an action, and otherwise renders the refusal.  A node that
+// does not know the ACL yet has denied nothing.
+func (p *Page) permits(w http.ResponseWriter, r *http.Request, action, name string) bool {
+	if _, err := p.allowed(r.Context(), action); err != nil {
+		p.refuseAsStarting(w, r)
+		return false
+	}
+	err := p.may(r.Context(), action, name)
+	if err != nil {
+		p.refuse(w, r, http.StatusForbidden, "%v", err)
+	}
+	return err == nil
 }
 
 func (p *Page) notFound(w http.ResponseWriter, r *http.Request) {

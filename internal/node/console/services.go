@@ -103,11 +103,32 @@ func (p *clusterState) verdictsByObject() map[string]naming.Condition {
 	return found
 }
 
+// verdictOn returns the condition that the page of a service leads with, and its level.  Unlike the list
+// of services, that page has no column that says "down".
+func (p *clusterState) verdictOn(service string) (verdict naming.Condition, level string) {
+	verdict = p.verdictsByObject()[service]
+	level = healthOf(verdict).Level
+	if level == "bad" {
+		return verdict, level
+	}
+	for _, n := range p.nodes {
+		if n.Facts == nil {
+			continue
+		}
+		for _, c := range n.Facts.Conditions { // the last is the most specific
+			if c.Object == service && diagnosis.IsOutage(c) {
+				verdict, level = c, "bad"
+			}
+		}
+	}
+	return verdict, level
+}
+
 func (p *Page) showServices(w http.ResponseWriter, r *http.Request) {
 	n, now := p.current(), p.watch.clusterState.Load()
 	allowed, err := p.allowed(r.Context(), "lookup")
 	if n == nil || now == nil || err != nil {
-		p.refuse(w, r, http.StatusServiceUnavailable, "This node is starting.")
+		p.refuseAsStarting(w, r)
 		return
 	}
 	filter := r.URL.Query().Get("health")

@@ -42,7 +42,11 @@ func (p *Page) signIn(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if err := p.opts.SignIn(w, r, r.PostFormValue("secret")); err != nil {
-		p.askSecret(w, r, http.StatusForbidden, next, err.Error())
+		failed := err.Error()
+		if r.PostForm.Has("link") {
+			failed = "This link is no longer valid. It works once, within two minutes, and only until the node restarts."
+		}
+		p.askSecret(w, r, http.StatusForbidden, next, failed)
 		return
 	}
 	http.Redirect(w, r, next, http.StatusSeeOther)

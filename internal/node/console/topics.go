@@ -2,23 +2,19 @@ package console
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 	"net/http"
 	"net/url"
 	"strings"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/topic"
 )
 
 const (
 	maxTopics   = 100
 	topicsWait  = 300 * time.Millisecond // timeout for the event broker
 	latestShown = 30                     // events
-	eventRate   = 20                     // live events per second; nobody can read more
-	keepAlive   = 15 * time.Second
-	writeWait   = 10 * time.Second // timeout for a browser that has stopped reading
 )
 
 // topicsPage lists topics.
@@ -49,7 +45,7 @@ func (p *Page) showTopics(w http.ResponseWriter, r *http.Request) {
 	n := p.current()
 	allowed, err := p.allowed(r.Context(), "subscribe")
 	if n == nil || err != nil {
-		p.refuse(w, r, http.StatusServiceUnavailable, "This node is starting.")
+		p.refuseAsStarting(w, r)
 		return
 	}
 	v, after := n.LocalView(), r.URL.Query().Get("after")
@@ -111,8 +107,10 @@ type topicPage struct {
 	Row           topicRow
 	Subscriptions []subscriptionRow
 	Latest        []Event // the latest first
+	Earlier       uint64  // number of retained events before Latest
 	Trouble       string  // why the latest events cannot be read
 	Live          string  // address of the live events; empty if there are none
+	HasEvents     bool    // the node can show events
 }
 
 type subscriptionRow struct {
@@ -125,13 +123,12 @@ type subscriptionRow struct {
 }
 
 func (p *Page) showTopic(w http.ResponseWriter, r *http.Request) {
-	n, name := p.current(), r.URL.Query().Get("name")
+	n, name := p.current(), topic.Fold(r.URL.Query().Get("name"))
 	if n == nil {
-		p.refuse(w, r, http.StatusServiceUnavailable, "This node is starting.")
+		p.refuseAsStarting(w, r)
 		return
 	}
-	if err := p.may(r.Context(), "subscribe", name); err != nil {
-		p.refuse(w, r, http.StatusForbidden, "%v", err)
+	if !p.permits(w, r, "subscribe", name) {
 		return
 	}
 	f := p.frame(r, name, "events")
@@ -153,14 +150,17 @@ func (p *Page) showTopic(w http.ResponseWriter, r *http.Request) {
 			t.Subscriptions = append(t.Subscriptions, row)
 		}
 	}
-	if p.opts.Events != nil {
-		t.Live = "/topic/live?" + url.Values{"name": {name}}.Encode()
-		if durable {
-			var err error
-			if t.Latest, err = p.opts.Events.Latest(ctx, name, latestShown); err != nil {
-				t.Trouble = err.Error()
-			}
+	// The events of a durable topic come with each refresh of the page, so their list cannot have a gap.
+	t.HasEvents = p.opts.Events != nil
+	if t.HasEvents && durable {
+		latest, err := p.opts.Events.Latest(ctx, name, latestShown)
+		if err != nil {
+			t.Trouble = err.Error()
+		} else if len(latest) > 0 {
+			t.Latest, t.Earlier = latest, max(latest[len(latest)-1].Number, topic.First)-topic.First
 		}
+	} else if t.HasEvents {
+		t.Live = "/topic/live?" + url.Values{"name": {name}}.Encode()
 	}
 	f.Page = t
 	p.show(w, http.StatusOK, "topic.html", f)
@@ -185,106 +185,4 @@ func subscriptionOf(ctx context.Context, n Node, t *fsm.Topic, c fsm.Cursor) sub
 		row.Oldest = time.Unix(0, events[0].Time)
 	}
 	return row
-}
-
-// liveEvent is an event for the page's script, with the number of events dropped before it.
-type liveEvent struct {
-	Event
-	Clock  string
-	Missed int `json:",omitempty"`
-}
-
-// followTopic streams live events as server-sent events.  It drops those above eventRate.
-func (p *Page) followTopic(w http.ResponseWriter, r *http.Request) {
-	name := r.URL.Query().Get("name")
-	if p.opts.Events == nil || p.current() == nil {
-		http.Error(w, "there are no live events", http.StatusServiceUnavailable)
-		return
-	}
-	if err := p.may(r.Context(), "subscribe", name); err != nil {
-		http.Error(w, err.Error(), http.StatusForbidden)
-		return
-	}
-	select {
-	case p.streams <- struct{}{}:
-		defer func() { <-p.streams }()
-	default:
-		http.Error(w, "too many viewers of live events", http.StatusServiceUnavailable)
-		return
-	}
-	w.Header().Set("Content-Type", "text/event-stream")
-	ctx, cancel := context.WithCancel(r.Context())
-	defer cancel()
-	heard, ended := make(chan liveEvent, eventRate), make(chan error, 1)
-	go func() {
-		var s rateLimiter
-		ended <- p.opts.Events.Listen(ctx, name, func(e Event) {
-			if missed, ok := s.pass(time.Now()); ok {
-				select {
-				case heard <- liveEvent{e, clock(e.Time), missed}:
-				default:
-					s.missed += missed + 1
-				}
-			}
-		})
-	}()
-	out := stream{w, http.NewResponseController(w)}
-	ticker := time.NewTicker(keepAlive)
-	defer ticker.Stop()
-	for err := out.send(": hello\n\n"); err == nil; {
-		select {
-		case e := <-heard:
-			var data []byte
-			if data, err = json.Marshal(e); err == nil {
-				err = out.send("data: %s\n\n", data)
-			}
-		case <-ticker.C:
-			err = out.send(": still here\n\n")
-		case err = <-ended:
-			if err != nil && ctx.Err() == nil {
-				out.send("event: trouble\ndata: %s\n\n", strings.ReplaceAll(err.Error(), "\n", " "))
-			}
-			return
-		}
-	}
-	cancel()
-	<-ended
-}
-
-// stream writes to a browser that may have stopped reading.
-type stream struct {
-	w       http.ResponseWriter
-	control *http.ResponseController
-}
-
-func (s *stream) send(format string, args ...any) error {
-	s.control.SetWriteDeadline(time.Now().Add(writeWait)) // tests have writers without deadlines
-	// With HTTP/2, a deadline that passes between two writes would reset the stream.
-	defer s.control.SetWriteDeadline(time.Time{})
-	if _, err := fmt.Fprintf(s.w, format, args...); err != nil {
-		return err
-	}
-	return s.control.Flush()
-}
-
-// rateLimiter passes a number of events each second, and counts the others.
-type rateLimiter struct {
-	second int64
-	passed int
-	missed int
-}
-
-// pass reports whether an event is within the limit, and if so, how many were dropped since the
-// last event that passed.
-func (s *rateLimiter) pass(now time.Time) (missed int, ok bool) {
-	if now.Unix() != s.second {
-		s.second, s.passed = now.Unix(), 0
-	}
-	if s.passed == eventRate {
-		s.missed++
-		return 0, false
-	}
-	s.passed++
-	missed, s.missed = s.missed, 0
-	return missed, true
 }

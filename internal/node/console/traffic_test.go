@@ -103,22 +103,6 @@ func TestRecorder(t *testing.T) {
 	})
 }
 
-func TestSieve(t *testing.T) {
-	t.Parallel()
-	var s rateLimiter
-	now := time.Unix(1000, 0)
-	passed := 0
-	for range 100 {
-		if _, ok := s.pass(now); ok {
-			passed++
-		}
-	}
-	missed, ok := s.pass(now.Add(time.Second))
-	if passed != eventRate || !ok || missed != 100-eventRate {
-		t.Errorf("got %d events in a second, and then %d missed; want %d and %d", passed, missed, eventRate, 100-eventRate)
-	}
-}
-
 func TestTexts(t *testing.T) {
 	t.Parallel()
 	for _, row := range [][2]string{

@@ -50,9 +50,10 @@ type clusterState struct {
 
 // registry has the counts of the registry.
 type registry struct {
-	revision                    uint64
-	all, groups, members, alive int
-	dead                        []string // groups without a member that answers
+	revision                      uint64
+	all, groups, members          int
+	unreachable, unready, drained int      // members
+	dead                          []string // groups without a member that answers
 }
 
 // countNames counts the names that are allowed; nil allows all.
@@ -63,14 +64,20 @@ func countNames(v *fsm.View, allowed func(name string) bool) registry {
 			continue
 		}
 		alive := 0
-		for i := range g.Members {
-			if g.Members[i].IsHealthy() {
+		for _, m := range g.Members {
+			switch {
+			case m.IsHealthy():
 				alive++
+			case m.IsDrained():
+				r.drained++
+			case m.IsUnready():
+				r.unready++
+			default:
+				r.unreachable++
 			}
 		}
 		r.groups++
 		r.members += len(g.Members)
-		r.alive += alive
 		if alive == 0 {
 			r.dead = append(r.dead, g.Name)
 		}

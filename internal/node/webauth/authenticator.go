@@ -221,8 +221,10 @@ func (a *Authenticator) cookie(r *http.Request) string {
 }
 
 func (a *Authenticator) setCookie(w http.ResponseWriter, r *http.Request, value string, lasts time.Duration) {
+	// Behind a proxy that ends TLS, only the origin of the form shows that the browser uses it.
+	isSecure := r.TLS != nil || strings.HasPrefix(r.Header.Get("Origin"), "https://")
 	http.SetCookie(w, &http.Cookie{
 		Name: a.cookieName(), Value: value, Path: "/", MaxAge: int(lasts.Seconds()),
-		HttpOnly: true, Secure: r.TLS != nil, SameSite: http.SameSiteStrictMode,
+		HttpOnly: true, Secure: isSecure, SameSite: http.SameSiteStrictMode,
 	})
 }

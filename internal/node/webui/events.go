@@ -127,7 +127,7 @@ func (e *events) newestFirst(replay iter.Seq2[pyroevents.Event, error], n int) (
 }
 
 // Listen implements console.Events.
-func (e *events) Listen(ctx context.Context, topic string, heard func(console.Event)) error {
+func (e *events) Listen(ctx context.Context, topic string, subscribed func(), heard func(console.Event)) error {
 	c, err := e.client(ctx)
 	if err != nil {
 		return err
@@ -141,6 +141,7 @@ func (e *events) Listen(ctx context.Context, topic string, heard func(console.Ev
 		return err
 	}
 	defer s.Close()
+	subscribed()
 	for event, err := range s.All(ctx) {
 		if err != nil {
 			return err

@@ -13,13 +13,14 @@ type jobs struct {
 	broker *broker.Broker
 }
 
-// ConsumerGroup implements [jobview.Source].  It replaces each message by its text.
+// ConsumerGroup implements [jobview.Source].  It replaces each message by its whole text, since
+// the broker has left out the large ones.
 func (j *jobs) ConsumerGroup(ctx context.Context, q jobview.Query) (*jobview.Group, error) {
 	g, err := j.broker.Jobs().ConsumerGroup(ctx, q)
 	if err != nil {
 		return nil, err
 	}
-	toText := func(c *jobview.Content) { c.Message = textOf(c.Message, j.value) }
+	toText := func(c *jobview.Content) { c.Message = wholeTextOf(c.Message, j.value) }
 	if g.Work != nil {
 		for i := range g.Work.Running {
 			toText(&g.Work.Running[i].Content)

@@ -239,6 +239,16 @@ func (l *load) Resume() { l.stage.CompareAndSwap(l.out.Load(), new(string)) }
 
 // textOf returns a message for display, truncated if it is long.
 func textOf(v any, value func(any) any) string {
+	text := wholeTextOf(v, value)
+	if len(text) > maxText {
+		text = strings.ToValidUTF8(text[:maxText], "") + "…"
+	}
+	return text
+}
+
+const maxText = 2000
+
+func wholeTextOf(v any, value func(any) any) string {
 	text, ok := v.(string)
 	if !ok {
 		var b strings.Builder
@@ -249,10 +259,5 @@ func textOf(v any, value func(any) any) string {
 		}
 		text = strings.TrimSuffix(b.String(), "\n")
 	}
-	if len(text) > maxText {
-		text = strings.ToValidUTF8(text[:maxText], "") + "…"
-	}
 	return text
 }
-
-const maxText = 2000

@@ -139,7 +139,7 @@ func TestEvents(t *testing.T) {
 	listening, stop := context.WithCancel(t.Context())
 	heard, ended := make(chan console.Event, 1), make(chan error, 1)
 	go func() {
-		ended <- e.Listen(listening, "chat", func(event console.Event) {
+		ended <- e.Listen(listening, "chat", func() {}, func(event console.Event) {
 			select {
 			case heard <- event:
 			default:
@@ -188,12 +188,12 @@ func TestEventsOfPeople(t *testing.T) {
 	t.Cleanup(func() { cancel(); running.Wait() })
 	ann, joe := acl.WithCaller(t.Context(), acl.Caller{Name: "ann"}), acl.WithCaller(t.Context(), acl.Caller{Name: "joe"})
 	for _, topic := range []string{"secret.plans", "secret.>", ">"} {
-		if err := e.Listen(joe, topic, nil); !errors.Is(err, python.PermissionError) {
+		if err := e.Listen(joe, topic, func() {}, nil); !errors.Is(err, python.PermissionError) {
 			t.Errorf("joe, %s: got %v, want a PermissionError", topic, err)
 		}
 		listening, stop := context.WithCancel(ann)
 		ended := make(chan error, 1)
-		go func() { ended <- e.Listen(listening, topic, nil) }()
+		go func() { ended <- e.Listen(listening, topic, func() {}, nil) }()
 		for heard := false; !heard; {
 			topics, err := e.Topics(ann)
 			if err != nil {

@@ -93,6 +93,7 @@ type Job struct {
 // Letter is a dead letter.
 type Letter struct {
 	LetterID string
+	Offset   uint64 // offset in the dead-letter topic
 	Died     time.Time
 	Attempts int
 	Error    string

@@ -6,26 +6,43 @@ const every = () => Number(document.body.dataset.refresh);
 let asked = 0; // number of the latest question: answers to earlier ones come too late
 let latest = new Date(); // when the node answered last
 
-// refresh gets the page at an address and puts it into this one.
-async function refresh(address) {
+// load gets the page at an address.  It returns nothing if the node does not answer, or if another question was asked meanwhile.
+async function load(address) {
   const number = ++asked;
-  let text;
+  let answer, page;
   try {
-    const answer = await fetch(address ?? location.href, { signal: AbortSignal.timeout(5000) });
-    text = await answer.text();
+    answer = await fetch(address, { signal: AbortSignal.timeout(5000) });
+    page = new DOMParser().parseFromString(await answer.text(), "text/html");
   } catch {
-    if (number === asked) lose();
-    return;
+    // handled below, like the error page of a proxy
   }
   if (number !== asked) return;
-  latest = new Date();
-  const page = new DOMParser().parseFromString(text, "text/html");
-  if (page.querySelector("script")?.getAttribute("src") !== document.querySelector("script").getAttribute("src")) {
+  if (page?.querySelector('script[src^="/assets/page.js"]')) {
+    latest = new Date();
+    return page;
+  }
+  if (every() && [401, 403].includes(answer?.status)) location.reload(); // leads to the sign-in form
+  else lose();
+}
+
+// refresh gets the page at an address and puts it into this one.
+async function refresh(address) {
+  const page = await load(address ?? location.href);
+  if (!page) return;
+  if (page.querySelector("script").getAttribute("src") !== document.querySelector("script").getAttribute("src")) {
     location.reload(); // the node was updated
     return;
   }
   document.title = page.title;
+  if (paused) page.getElementById("events")?.setAttribute("data-keep", "");
   become(document.body, page.body);
+  follow();
+}
+
+// refreshHeader keeps the status up to date on a page that must not change, such as a form.  Everybody may read the first page.
+async function refreshHeader() {
+  const page = await load("/");
+  if (page) for (const id of ["health", "lost"]) become(document.getElementById(id), page.getElementById(id));
 }
 
 // lose says that the node does not answer, and where to look instead.
@@ -34,6 +51,10 @@ function lose() {
   if (!banner.hidden) return;
   document.getElementById("since").textContent = latest.toLocaleTimeString();
   banner.hidden = false;
+  const health = document.querySelector("#health a");
+  health.className = "state warn";
+  health.lastChild.nodeValue = "Status unknown";
+  follow();
 }
 
 // become makes an element like another one.  What is the same stays in place, with the focus, what is
@@ -65,13 +86,17 @@ function become(old, now) {
 }
 
 // Pages that are not seen need no figures.
+const update = () => (every() ? refresh() : refreshHeader());
 (async () => {
   for (;;) {
-    await new Promise((done) => setTimeout(done, every() || 1000));
-    if (every() && !document.hidden && !typing) await refresh();
+    await new Promise((done) => setTimeout(done, every() || 2000));
+    if (!document.hidden && !typing) await update();
   }
 })();
-document.addEventListener("visibilitychange", () => { if (!document.hidden && every()) refresh(); });
+document.addEventListener("visibilitychange", () => {
+  follow();
+  if (!document.hidden) update();
+});
 
 // go shows another state of the same page.  Its address changes along.
 function go(address, replace) {
@@ -79,11 +104,13 @@ function go(address, replace) {
   return refresh(address);
 }
 addEventListener("popstate", () => refresh());
-document.addEventListener("click", (event) => {
+document.addEventListener("click", async (event) => {
   const link = event.target.closest("a[data-soft]");
   if (!link || event.button || event.ctrlKey || event.metaKey || event.shiftKey || event.altKey) return;
   event.preventDefault();
-  go(link.href, link.classList.contains("twist"));
+  const [isPager, section] = [link.closest(".pager"), link.closest("section")];
+  await go(link.href, link.classList.contains("twist"));
+  if (isPager) (section ?? document.body).scrollIntoView();
 });
 
 // Search while somebody types.
@@ -132,53 +159,83 @@ document.addEventListener("keydown", (event) => {
   event.preventDefault();
 });
 
-// Live events of a topic.
+// The events of a topic.  Those of a durable topic come with each refresh.  The others come in a stream, and the list
+// marks each time for which it has missed them.
 const maxEvents = 200;
-const live = document.querySelector("[data-live]");
-if (live) {
-  const [state, button] = live.children;
-  const list = document.getElementById("events");
-  let source;
-  const say = (level, text) => { state.className = "state " + level; state.textContent = text; };
-  const cell = (label, text, type) => {
-    const td = document.createElement("td");
-    td.dataset.label = label;
-    td.className = type;
-    td.textContent = text;
-    return td;
-  };
-  const add = (...cells) => {
-    const row = document.createElement("tr");
-    row.append(...cells);
-    list.prepend(row);
-    while (list.children.length > maxEvents) list.lastElementChild.remove();
-    return row;
-  };
-  const missed = (n) => add(cell("Offset", "", "num"), cell("Time", "", ""), cell("Key", "", ""), cell("Message", `${n} more were not shown`, "soft wide"));
-  const listen = () => {
-    source = new EventSource(live.dataset.live);
-    source.onopen = () => say("ok", "Live");
-    source.onerror = () => say("warn", source.readyState === EventSource.CLOSED ? "The node refuses more readers" : "The node is unreachable; reconnecting");
-    source.addEventListener("trouble", (event) => say("warn", event.data));
-    source.onmessage = (message) => {
-      const event = JSON.parse(message.data);
-      const last = Number(list.querySelector("[data-number]")?.dataset.number ?? 0);
-      if (event.Number && event.Number <= last) return;
-      if (event.Missed) missed(event.Missed);
-      else if (event.Number && last && event.Number > last + 1) missed(event.Number - last - 1);
-      const row = add(cell("Offset", event.Number ?? "", "num"), cell("Time", event.Clock, ""), cell("Key", event.Key, ""), cell("Message", event.Text, "mono wide"));
-      if (event.Number) row.dataset.number = event.Number;
-    };
-  };
-  const pause = () => { source.close(); say("", "Paused"); };
-  button.hidden = false;
-  button.onclick = () => {
-    const paused = button.textContent === "Pause";
-    button.textContent = paused ? "Resume" : "Pause";
-    paused ? pause() : listen();
-  };
-  document.addEventListener("visibilitychange", () => {
-    if (button.textContent === "Pause") document.hidden ? source.close() : listen();
-  });
-  listen();
+let paused = false;
+let stream; // undefined while there is none
+let deafSince; // when the last stream was lost; undefined before the first one, and while one works
+
+function say(level, text) {
+  const state = document.querySelector("#live-state .state");
+  state.className = "state " + level;
+  if (state.textContent !== text) state.textContent = text;
 }
+
+// follow opens or closes the stream, as the page needs it now.  Each refresh calls it, which also replaces a stream that has failed.
+function follow() {
+  const live = document.getElementById("live-state");
+  const isLost = !document.getElementById("lost").hidden;
+  const address = paused || document.hidden || isLost ? "" : live?.dataset.live;
+  if (!address) hangUp();
+  if (!live) return;
+  const button = live.querySelector("button");
+  const label = paused ? "Resume" : "Pause";
+  if (button.textContent !== label) button.textContent = label;
+  button.hidden = false;
+  button.onclick = () => { paused = !paused; follow(); };
+  if (paused) say("", "Paused");
+  else if (isLost || document.getElementById("unread")) say("warn", "Interrupted");
+  else if (!live.dataset.live) say("ok", "Live");
+  else if (address && !stream) listen(address);
+}
+
+function listen(address) {
+  const source = (stream = new EventSource(address));
+  source.addEventListener("subscribed", () => {
+    source.worked = true;
+    say("ok", "Live");
+    if (deafSince) addGap(`The list was interrupted here for ${Math.ceil((Date.now() - deafSince) / 1000)} s. Events of that time are not shown.`);
+    deafSince = undefined;
+  });
+  source.onmessage = (message) => {
+    const event = JSON.parse(message.data);
+    addRow(cell(event.Clock, "", "Time"), cell(event.Text, "mono wide", "Message"));
+  };
+  source.addEventListener("missed", ({ data }) => addGap(data === "1" ? "1 more event is not shown." : `${data} more events are not shown.`));
+  source.addEventListener("trouble", ({ data }) => { hangUp(); say("warn", data); });
+  source.onerror = () => {
+    say("warn", source.readyState === EventSource.CLOSED ? "The node refuses more readers; retrying" : "Interrupted");
+    hangUp();
+  };
+}
+
+function hangUp() {
+  if (stream?.worked) deafSince = Date.now();
+  stream?.close();
+  stream = undefined;
+}
+
+function cell(text, type, label) {
+  const td = document.createElement("td");
+  if (label) td.dataset.label = label;
+  td.className = type;
+  td.textContent = text;
+  return td;
+}
+
+function addRow(...cells) {
+  const list = document.getElementById("events");
+  const row = document.createElement("tr");
+  row.append(...cells);
+  list.prepend(row);
+  while (list.children.length > maxEvents) list.lastElementChild.remove();
+}
+
+function addGap(text) {
+  const td = cell(text, "soft wide");
+  td.colSpan = 2;
+  addRow(td);
+}
+
+follow();
