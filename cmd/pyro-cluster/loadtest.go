@@ -56,8 +56,8 @@ docs/loadtest.md.
 Load: without --rate, the test is a closed loop, in which each of the --callers makes one call after another. With --rate, it is an open loop:
 latency is measured from the time when a call was due, which avoids coordinated omission.
 
-Spikes: --spike 2000@10s+5s raises the rate to 2000 calls per second after 10 s, for 5 s. The service does not have to keep up, but it must
-recover, so --slo must include a condition on recovery or on [after spike]. The report treats a spike like a fault. Recovery time is measured
+Spikes: --spike 2000@10s+5s raises the rate to 2000 calls per second after 10 s, for 5 s. The service does not have to keep up, but the run
+fails if it does not recover. The load must go on for 3 s after the spike and --settle. The report treats a spike like a fault. Recovery time is measured
 from the start of the spike, and the phase "after spike" begins once the spike has ended and --settle has passed.
 
 Workloads: --work takes add, echo:SIZE, oneway, the name server operations lookup and register, or a weighted mix such as add=3,echo:1KiB=1.
@@ -120,7 +120,8 @@ A condition on gap can name a phase, but always covers all tasks. [before] is th
 each fault.
 
 The exit code is 1 if a condition fails, if the rate is not sustained, or if the ledger (the servers' record of the calls that they ran) shows
-lost or duplicated calls that neither --contract nor a condition allows.
+lost or duplicated calls that neither --contract nor a condition allows. It is also 1 if a call fails outside of a fault or spike and no
+condition on errors covers it, or if the service does not recover from a spike.
 
 --control localhost:9094 serves the object PYRO:loadtest.control@localhost:9094, without authentication. Its method phase(NAME) starts a new phase
 and returns the results of the previous one. Its method stop() ends the load.
