@@ -148,8 +148,10 @@ func runsWithFailedCalls() []stagedRun {
 		{name: "errors within their limit", faults: kill, slo: "errors<20%", passes: true, troubles: []trouble{early, late}},
 		{name: "errors within the limit of their task", faults: kill, slo: "errors{call}<20%", passes: true, troubles: []trouble{early, late}},
 		{name: "errors within the limit of their phase", faults: kill, slo: "errors[after]<=100%", passes: true, troubles: []trouble{late}},
-		{name: "errors before the phase that has a limit", faults: kill, slo: "errors[after]<=100%", troubles: []trouble{{from: 5, to: 7, failEvery: 2}},
-			isUnclear: func(s stagedRun) bool { return strings.Contains(s.slo, "[before]") }},
+		{
+			name: "errors before the phase that has a limit", faults: kill, slo: "errors[after]<=100%", troubles: []trouble{early},
+			isUnclear: func(s stagedRun) bool { return strings.Contains(s.slo, "[before]") },
+		},
 		{name: "errors after the phase that has a limit", faults: kill, slo: "errors[during]<=100%", troubles: []trouble{late}},
 		{
 			name: "calls from before the fault fail in it", faults: kill, slo: "p50{call}<5s", passes: true,
@@ -161,7 +163,10 @@ func runsWithFailedCalls() []stagedRun {
 			troubles: []trouble{{from: 15, to: 16, failEvery: 1, hang: 12500 * time.Millisecond}, late},
 		},
 		{name: "hanging calls miss the maximum", faults: kill, slo: "max{call}<2s,errors<20%", troubles: []trouble{hangs}},
-		{name: "hanging calls miss a percentile", faults: kill, slo: "p95{call}<2s,errors<20%", troubles: []trouble{hangs}},
+		{
+			name: "hanging calls miss a percentile", faults: kill, slo: "p95{call}<2s,errors<20%", troubles: []trouble{hangs},
+			isUnclear: func(s stagedRun) bool { return s.lead > 0 }, // they would be too small a share
+		},
 		{name: "hanging calls keep the median", faults: kill, slo: "p50{call}<1s,max{call}<5s,errors<20%", passes: true, troubles: []trouble{hangs}},
 		{name: "calls hang beyond their fault", faults: kill, slo: "max{call}[during kill:replica]<2s", troubles: []trouble{hangsInFault}},
 		{
@@ -482,6 +487,15 @@ func TestVerdictsAtTheEdgesOfSpans(t *testing.T) {
 		if rep := s.report(t); rep.OK != s.passes {
 			t.Errorf("%s: ok is %v: %v %q", s.name, rep.OK, rep.SLO, rep.Problems)
 		}
+	}
+}
+
+// The slow task has no answer before the spike with this seed.
+func TestRareSlowTaskIsNoLastingEffectOfASpike(t *testing.T) {
+	t.Parallel()
+	s := stagedRun{spikes: []stagedSpike{{2, 8 * time.Second, 2 * time.Second}}, slo: "errors=0", rate: 5, seed: 4, slowTask: 7 * time.Second}
+	if rep := s.report(t); !rep.OK {
+		t.Errorf("got the problems %q", rep.Problems)
 	}
 }
 

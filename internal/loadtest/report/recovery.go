@@ -42,16 +42,16 @@ func (r *Report) measureRecovery(isPartOfMix bool) {
 		return
 	}
 	r.forgetRecovery()
-	normal, known := r.normalService()
+	sum := r.withoutRareSlowLatencies()
+	normal, known := sum.normalService()
 	if !known {
 		return
 	}
-	hasIntervalsByWork := !slices.ContainsFunc(r.Works, func(w Work) bool { return len(w.Intervals) != len(r.Intervals) })
-	normal.isSumOfMix = len(r.Works) > 1 && hasIntervalsByWork
+	normal.isSumOfMix = r.isMixWithIntervals()
 	normal.isDrawnAtRandom = isPartOfMix
-	degraded := r.degradations(normal)
+	degraded := sum.degradations(normal)
 	for i, f := range r.Faults {
-		r.Faults[i].RecoveryMS = new(r.recovery(f, degraded, normal))
+		r.Faults[i].RecoveryMS = new(sum.recovery(f, degraded, normal))
 	}
 	r.noteFinalFailures()
 	r.awaitSlowestWork()

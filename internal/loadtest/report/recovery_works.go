@@ -31,6 +31,48 @@ func (r *Report) awaitSlowestWork() {
 	}
 }
 
+// isMixWithIntervals reports whether the run has several workloads, each with its part of every interval.
+//
+// Stored data: reports of earlier releases have no intervals per workload.
+func (r *Report) isMixWithIntervals() bool {
+	return len(r.Works) > 1 && !slices.ContainsFunc(r.Works, func(w Work) bool { return len(w.Intervals) != len(r.Intervals) })
+}
+
+// withoutRareSlowLatencies returns the run without the latencies of the workloads that are rare before the first
+// fault, unless they are known to be quick.  The normal service has too few of their calls, so the later ones
+// would look like a degradation that never ends.
+func (r *Report) withoutRareSlowLatencies() *Report {
+	if !r.isMixWithIntervals() {
+		return r
+	}
+	normalIntervals := len(r.intervalsEnding(math.Inf(-1), r.Faults[0].At))
+	normalLatency := func(intervals []Interval) Latency {
+		var parts []Latency
+		for _, v := range intervals[:normalIntervals] {
+			parts = append(parts, v.Latency)
+		}
+		return sumLags(parts)
+	}
+	slow := slowAbove(normalLatency(r.Intervals).P50)
+	kept := slices.DeleteFunc(slices.Clone(r.Works), func(w Work) bool {
+		normal := normalLatency(w.Intervals)
+		return normal.Count == 0 || (normal.Count < minNormalRuns && normal.P50 > slow)
+	})
+	if len(kept) == len(r.Works) || len(kept) == 0 {
+		return r
+	}
+	part := *r
+	part.Intervals = slices.Clone(r.Intervals)
+	for i := range part.Intervals {
+		var parts []Latency
+		for _, w := range kept {
+			parts = append(parts, w.Intervals[i].Latency)
+		}
+		part.Intervals[i].Latency = sumLags(parts)
+	}
+	return &part
+}
+
 // recoveryOfWork returns the report of one workload, with its own recovery times.  The times are
 // nil if the workload ran too rarely before the first fault, unless it never succeeded again.
 func (r *Report) recoveryOfWork(name string) *Report {

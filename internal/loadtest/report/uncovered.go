@@ -48,13 +48,13 @@ func (r *Report) describeUncoveredErrors(slo SLO) string {
 
 // worksWithIntervals returns the workloads, each with its part of every interval.
 func (r *Report) worksWithIntervals() []Work {
-	if len(r.Works) == 1 {
+	switch {
+	case r.isMixWithIntervals():
+		return r.Works
+	case len(r.Works) == 1:
 		return []Work{{Name: r.Works[0].Name, Intervals: r.Intervals}}
 	}
-	if len(r.Works) == 0 || slices.ContainsFunc(r.Works, func(w Work) bool { return len(w.Intervals) != len(r.Intervals) }) {
-		return []Work{{Intervals: r.Intervals}} // Stored data: reports of earlier releases have no intervals per workload
-	}
-	return r.Works
+	return []Work{{Intervals: r.Intervals}}
 }
 
 // uncoveredIntervals yields the intervals of a workload that no condition on errors covers, unless all their
