@@ -42,7 +42,7 @@ const (
 
 func (o CapacityOptions) search(c *Config) search.Options {
 	opts := search.Options{
-		Start: DefaultStartRate, Max: cmp.Or(o.MaxRate, DefaultMaxRate), Precision: cmp.Or(o.Precision, DefaultPrecision), Callers: c.Callers,
+		Start: DefaultStartRate, Max: cmp.Or(o.MaxRate, DefaultMaxRate), Precision: cmp.Or(o.Precision, DefaultPrecision),
 		Min: min(max(search.Round(minTrialCalls/c.Length().Seconds()), 0.01), 1),
 	}
 	if len(c.steps) > 0 {
@@ -235,6 +235,7 @@ func (c *capacitySearch) trial(cfg Config, title string, rate float64) (report.T
 // error: a search must not hide a lost call by settling for a lower rate.
 func (c *capacitySearch) measure(cfg Config, rate float64) (report.Trial, error) {
 	cfg.steps = []traffic.Step{{Rate: rate, For: cfg.Length()}}
+	cfg.fitCallers()
 	cfg.trial = c.trials
 	r, rep, err := c.execute(&cfg)
 	if err != nil {

@@ -25,7 +25,7 @@ func (r *run) report(ctx context.Context, m *measurement, members []failover.Mem
 		Started:     r.started.UTC(),
 		Command:     c.Command,
 		Environment: environment(ctx, c),
-		Target:      report.Target{Kind: r.target.kind, Name: r.target.name, Proxied: c.linkFaults()},
+		Target:      report.Target{Kind: r.target.kind, Name: r.target.name, Proxied: c.linkFaults(), Secure: c.Secure, ACLFile: c.ACLFile},
 		Load:        r.load(),
 		Generator:   generator(m, c.Warmup),
 		Total:       phase(m.record.Total),

@@ -34,8 +34,7 @@ repeats the highest passing rate and the lowest failing rate. Expect 10 to 20 tr
 deployment.
 
 --overload 4 adds trials at up to four times the capacity. The report then plots the calls answered in time against the calls offered. "In time"
-means within the SLO's latency limit, or within --timeout if the SLO has no such limit. Set --callers to the highest rate times --timeout;
-otherwise calls queue up in the load generator.
+means within the SLO's latency limit, or within --timeout if the SLO has no such limit.
 
 If the SLO does not limit errors, the condition errors<1% is added. The report tells you if the bottleneck was the load generator rather than the
 target.

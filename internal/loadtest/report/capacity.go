@@ -24,7 +24,7 @@ type Capacity struct {
 	Command     []string    `json:"command"`
 	Environment Environment `json:"environment"`
 	Target      Target      `json:"target"`
-	Load        Load        `json:"load"`                  // load of the first trial; the others differ in their rate
+	Load        Load        `json:"load"`                  // load of the first trial; the others differ in their rate and callers
 	Searches    []Search    `json:"searches"`              // the search without faults, then the one with them
 	DroppedSLO  []string    `json:"dropped_slo,omitempty"` // see [Report]
 	Problems    []string    `json:"problems"`
@@ -62,6 +62,7 @@ type Trial struct {
 	// Goodput is the calls per second that were due in the trial, and succeeded within the deadline of
 	// its search; at most Throughput.
 	Goodput   float64   `json:"goodput"`
+	Callers   int       `json:"callers"`
 	Failed    int64     `json:"failed"`
 	Latency   Latency   `json:"latency"`
 	Generator Generator `json:"generator"`
@@ -73,7 +74,8 @@ type Trial struct {
 // Trial summarizes a run at the given rate.
 func (r *Report) Trial(rate float64) Trial {
 	t := Trial{
-		Rate: rate, Throughput: r.Total.Rate, Failed: r.Total.Failed(), Latency: r.Total.Latency, Generator: r.Generator, Missed: []string{}, OK: r.OK,
+		Rate: rate, Throughput: r.Total.Rate, Callers: r.Load.Callers, Failed: r.Total.Failed(), Latency: r.Total.Latency,
+		Generator: r.Generator, Missed: []string{}, OK: r.OK,
 	}
 	t.Latency.Histogram = ""
 	t.Warnings = r.Warnings
@@ -181,9 +183,9 @@ func (c *Capacity) caveats() []string {
 	if len(c.Load.Clients) > 0 {
 		caveats = append(caveats, "Each Python client is one process, which may saturate before the target does.")
 	}
-	if rate := c.queuedFrom(); rate > 0 {
+	if t, found := c.firstQueued(); found {
 		caveats = append(caveats, fmt.Sprintf("From %s calls/s on, calls queued in the generator, where the target cannot shed them. "+
-			"To overload the target itself, raise --callers (%d) to the rate times --timeout.", formatNumber(rate), c.Load.Callers))
+			"To overload the target itself, raise --callers (%d) to the rate times --timeout.", formatNumber(t.Rate), t.Callers))
 	}
 	for _, s := range c.Searches {
 		decisive := slices.IndexFunc(s.Trials, func(t Trial) bool { return t.OK && t.Rate == s.Rate })
@@ -197,18 +199,18 @@ func (c *Capacity) caveats() []string {
 	return caveats
 }
 
-// queuedFrom returns the lowest rate above the capacity without faults at which the generator ran
-// out of callers; 0 if there is none.
-func (c *Capacity) queuedFrom() float64 {
+// firstQueued returns the trial with the lowest rate above the capacity without faults at which the generator ran
+// out of callers.
+func (c *Capacity) firstQueued() (_ Trial, found bool) {
 	for _, s := range c.Searches[:min(len(c.Searches), 1)] {
 		for _, t := range s.byRate() {
 			// Lag has the calls that found a free caller, however late they began.
 			if g := t.Generator; t.Rate > s.Rate && float64(max(g.Begun, g.Lag.Count)) < 0.99*float64(g.Due) {
-				return t.Rate
+				return t, true
 			}
 		}
 	}
-	return 0
+	return Trial{}, false
 }
 
 // Write writes the JSON.

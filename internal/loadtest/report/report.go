@@ -74,10 +74,12 @@ type Environment struct {
 
 // Target describes what was called.
 type Target struct {
-	Kind    string   `json:"kind"`    // "object", "group", "spawned" or "script"
-	Name    string   `json:"name"`    // the target as the user gave it
-	Members []string `json:"members"` // URIs
-	Proxied bool     `json:"proxied"` // calls went through the fault-injecting proxy, which adds latency
+	Kind    string   `json:"kind"`               // "object", "group", "spawned" or "script"
+	Name    string   `json:"name"`               // the target as the user gave it
+	Members []string `json:"members"`            // URIs
+	Proxied bool     `json:"proxied"`            // calls went through the fault-injecting proxy, which adds latency
+	Secure  bool     `json:"secure,omitempty"`   // the spawned processes used mTLS
+	ACLFile string   `json:"acl_file,omitempty"` // the rules of a spawned cluster
 }
 
 // Load describes the requested load.

@@ -108,6 +108,12 @@ func (t Target) describe() string {
 	case n > 1:
 		text += fmt.Sprintf(": %d members", n)
 	}
+	if t.Secure {
+		text += ", with mTLS"
+	}
+	if t.ACLFile != "" {
+		text += " and the ACL of " + t.ACLFile
+	}
 	if t.Proxied {
 		text += ", behind a fault-injecting proxy, which adds latency"
 	}

@@ -4,6 +4,7 @@ Requests come on standard input and replies go to standard output, a line of JSO
 """
 
 import asyncio
+import contextlib
 import contextvars
 import json
 import os
@@ -152,7 +153,17 @@ async def with_asyncio(settings: Message) -> None:
             task.add_done_callback(tasks.discard)
 
 
+def make_room_for_connections() -> None:
+    """Raise the limit on open files, since each caller may have a connection."""
+    with contextlib.suppress(ImportError):  # the package may be of another release
+        from pyro_cluster._io import _open_files  # noqa: PLC0415
+
+        while _open_files.max_open_files() < 8192 and _open_files.raise_file_limit():
+            pass
+
+
 def main() -> None:
+    make_room_for_connections()
     settings = json.loads(sys.argv[1])
     settings["secret"] = json.loads(sys.stdin.buffer.readline()) or None  # no request follows before the first reply
     if settings["asyncio"]:

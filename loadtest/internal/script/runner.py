@@ -277,7 +277,17 @@ class Pin:
                 os.sched_setaffinity(0, [own] if is_pinned else self._all)
 
 
+def make_room_for_connections() -> None:
+    """Raise the limit on open files, since each caller may have a connection."""
+    with contextlib.suppress(ImportError):  # the package may be of another release
+        from pyro_cluster._io import _open_files  # noqa: PLC0415
+
+        while _open_files.max_open_files() < 8192 and _open_files.raise_file_limit():
+            pass
+
+
 def main() -> None:
+    make_room_for_connections()
     announce()
     pin = Pin()
     threads, checks = Threads(pin.cpu_seconds), Checks()

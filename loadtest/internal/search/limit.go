@@ -34,11 +34,11 @@ func limit(trials []report.Trial, high float64, opts Options) (report.Limit, str
 		return report.LimitSLO, missed
 	}
 
-	missed += fmt.Sprintf(", where %d of %d calls waited for a free caller: raise --callers from %d to %d", g.Waited, g.Due, opts.Callers, g.NeededCallers)
+	missed += fmt.Sprintf(", where %d of %d calls waited for a free caller: raise --callers from %d to %d", g.Waited, g.Due, failed.Callers, g.NeededCallers)
 	// An overloaded target occupies all callers too.  So they are the limit only if the target kept up, or if
 	// by Little's law they would be too few even without a queue.
 	targetKeptUp := g.Kept && g.GrowingWork == "" && failed.Failed == 0
-	areTooFew := high*unloadedMean(trials) >= saturated*float64(opts.Callers)
+	areTooFew := high*unloadedMean(trials) >= saturated*float64(failed.Callers)
 	if targetKeptUp || areTooFew {
 		return report.LimitGenerator, missed
 	}

@@ -20,7 +20,6 @@ const maxTrials = 60
 type Options struct {
 	Start, Min, Max float64 // first, lowest and highest rate
 	Precision       float64 // distance of the final bounds, as a fraction of the lower one
-	Callers         int     // generator's limit of calls in flight
 }
 
 // Run calls try for one rate after another, and records the trials and the result in s.  After an

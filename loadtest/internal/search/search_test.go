@@ -10,7 +10,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/report"
 )
 
-var options = Options{Start: 100, Min: 1, Max: 1e7, Precision: 0.05, Callers: 64}
+var options = Options{Start: 100, Min: 1, Max: 1e7, Precision: 0.05}
 
 func find(opts Options, passes func(rate float64) bool) (s report.Search, err error) {
 	err = Run(&s, opts, func(rate float64) (report.Trial, error) { return report.Trial{Rate: rate, OK: passes(rate)}, nil })

@@ -1,4 +1,7 @@
-"""The limit of open files, which connections count against."""
+"""The limit of open files, which connections count against.
+
+The load tester calls both functions (loadtest/internal/script/runner.py). Its release may differ, so keep the names.
+"""
 
 from __future__ import annotations
 
