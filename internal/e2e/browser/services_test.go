@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -103,4 +104,34 @@ func TestOutageAndWarning(t *testing.T) {
 	x.visit("/calls")
 	x.await(waitTimeout, "#busiest", "Busiest")
 	x.shot("outage-calls")
+}
+
+// TestOutageLasts ends the only server of a replicated object, and watches until its lease has ended.
+func TestOutageLasts(t *testing.T) {
+	browser := launch(t)
+	for _, signal := range []syscall.Signal{syscall.SIGKILL, syscall.SIGSTOP, syscall.SIGTERM} {
+		t.Run(signal.String(), func(t *testing.T) {
+			t.Parallel()
+			c := cluster(t, 1)
+			bank, x := startBank(t, c), open(t, browser, pageOf(t, c.Addresses()[0]), desk)
+			x.visit("/services")
+			x.setHidden(false)
+			x.await(time.Minute, "#service-bank", "1 of 1")
+			x.visit("/")
+			x.setHidden(false)
+			if err := bank.Signal(signal); err != nil {
+				t.Fatal(err)
+			}
+			x.await(time.Minute, "#health", "Outage")
+			x.note(`!document.getElementById("health").textContent.includes("Outage")`)
+			x.await(time.Minute, "#verdict", "its group has no members")
+			x.await(waitTimeout, "#lately", "so far")
+			if eval[bool](x, "window.noted > 0") || strings.Count(x.text("#lately"), "Outage") != 1 {
+				t.Errorf("want one outage without a gap\nthe page has\n%s", x.text("body"))
+			}
+			x.visit("/name?name=bank")
+			x.await(waitTimeout, "#service-verdict.bad", "Start one")
+			x.shot("dead-service")
+		})
+	}
 }

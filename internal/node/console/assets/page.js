@@ -191,6 +191,7 @@ function follow() {
 }
 
 function listen(address) {
+  if (document.querySelector("#live-state .ok")) say("", "Connecting");
   const source = (stream = new EventSource(address));
   source.addEventListener("subscribed", () => {
     source.worked = true;
