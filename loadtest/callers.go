@@ -19,8 +19,9 @@ const (
 	fewCallers = 64
 	// mostGoCallers is half of the calls in flight that a server admits by default.
 	mostGoCallers = 5000
-	// mostPythonCallers is for each Python process, which starts a thread when it finds no idle one.
-	mostPythonCallers = 1000
+	// mostPythonCallers is for each Python process, which starts a thread when it finds no idle one.  A thread
+	// that waits for the GIL wakes 200 times a second, so a thousand of them starve the nodes on a small machine.
+	mostPythonCallers = 250
 	// filesPerCaller covers a connection, its two sockets in the proxy for network faults, and an idle one.
 	filesPerCaller = 4
 )

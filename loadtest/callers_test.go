@@ -25,12 +25,12 @@ func TestDefaultCallers(t *testing.T) {
 		"rate: 100, timeout: 2s":             220,
 		"rate: '10:1s,20:1s,5:1s'":           220,
 		"rate: 1000":                         5000,
-		"rate: 1000, client: python-threads": 1000,
+		"rate: 1000, client: python-threads": 250,
 		"rate: 1000, baseline: pyro5":        64,
 		"rate: 1000, replicated: true":       64,
 		"rate: 1, spike: 20@1s+1s, slo: recovery<5s":                220,
-		fmt.Sprintf("rate: 1000, script: %q", script):               1000,
-		fmt.Sprintf("rate: 1000, script: %q, processes: 2", script): 2000,
+		fmt.Sprintf("rate: 1000, script: %q", script):               250,
+		fmt.Sprintf("rate: 1000, script: %q, processes: 2", script): 500,
 	} {
 		s, err := scenarioOf(t, "{target: 'PYRONAME:bank', "+scenario+"}")
 		if err != nil {

@@ -102,7 +102,8 @@ func TestLoadReportShowsRecovery(t *testing.T) {
 			x := open(t, browser, base, l)
 			x.visit("/")
 			recovery := x.text("#faults td.recovery")
-			if tiles := x.text(".tiles"); !strings.Contains(tiles, "longest recovery") || !strings.Contains(tiles, recovery) {
+			inTile := strings.Replace(recovery, "not recovered", "never", 1)
+			if tiles := x.text(".tiles"); !strings.Contains(tiles, "worst recovery") || !strings.Contains(tiles, inTile) {
 				t.Errorf("the tiles are %q, want the recovery time %q among them", tiles, recovery)
 			}
 			if !eval[bool](x, isInSight) {

@@ -191,7 +191,11 @@ func (r *Report) tiles() []tile {
 		failed,
 	}
 	if f, ok := r.worstFault(); ok {
-		tiles = append(tiles, tile{Label: "longest recovery", Value: f.recoveryCell(), Note: faultLabel(f), Bad: isUnrecovered(f)})
+		recovery := tile{Label: "worst recovery", Value: f.recoveryCell(), Note: faultLabel(f)}
+		if isUnrecovered(f) {
+			recovery.Value, recovery.Bad = "never", true
+		}
+		tiles = append(tiles, recovery)
 	}
 	if a := r.Attempts; a != nil && a.Retries > 0 {
 		tiles = append(tiles, tile{Label: "retries", Value: formatInt(a.Retries)})

@@ -320,8 +320,8 @@ func TestWriteHTMLLeadsWithTheWorstRecovery(t *testing.T) {
 		recoveries []*float64
 		tile, mark string
 	}{
-		{[]*float64{new(200.0), new(1500.0), nil}, `<div><dt>longest recovery</dt><dd>1.50 s<small>kill:node2</small>`, `{"to":3.5,"text":"1.50 s","failed":false}`},
-		{[]*float64{new(1500.0), new(-1.0)}, `<div class="bad"><dt>longest recovery</dt><dd>not recovered<small>kill:node2</small>`, `"text":"not recovered","failed":true}`},
+		{[]*float64{new(200.0), new(1500.0), nil}, `<div><dt>worst recovery</dt><dd>1.50 s<small>kill:node2</small>`, `{"to":3.5,"text":"1.50 s","failed":false}`},
+		{[]*float64{new(1500.0), new(-1.0)}, `<div class="bad"><dt>worst recovery</dt><dd>never<small>kill:node2</small>`, `"text":"not recovered","failed":true}`},
 	} {
 		r := fullSample(t)
 		r.Faults = nil
