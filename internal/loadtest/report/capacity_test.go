@@ -48,8 +48,8 @@ func TestLagIsNoLackOfCallers(t *testing.T) {
 	for foundCaller, want := range map[int64]float64{198: 0, 150: 33} {
 		g := Generator{Due: 198, Begun: 196, Lag: Latency{Count: foundCaller}}
 		c := &Capacity{Searches: []Search{{Rate: 31, Trials: []Trial{{Rate: 33, Generator: g}}}}}
-		if got := c.queuedFrom(); got != want {
-			t.Errorf("%d of 198 calls found a free caller: queued from %v, want %v", foundCaller, got, want)
+		if got, _ := c.firstQueued(); got.Rate != want {
+			t.Errorf("%d of 198 calls found a free caller: queued from %v, want %v", foundCaller, got.Rate, want)
 		}
 	}
 }

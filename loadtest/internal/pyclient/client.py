@@ -156,7 +156,7 @@ async def with_asyncio(settings: Message) -> None:
 def make_room_for_connections() -> None:
     """Raise the limit on open files, since each caller may have a connection."""
     with contextlib.suppress(ImportError):  # the package may be of another release
-        from pyro_cluster._io import _open_files  # noqa: PLC0415
+        from pyro_cluster._io import _open_files
 
         while _open_files.max_open_files() < 8192 and _open_files.raise_file_limit():
             pass
