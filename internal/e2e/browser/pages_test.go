@@ -328,10 +328,11 @@ func TestLive(t *testing.T) {
 		x.await(waitTimeout, "#live .state.ok", "Live")
 		ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 		defer cancel()
-		if err := topics.Publish(ctx, topic, "<b>hello</b>"); err != nil {
+		if err := topics.Publish(ctx, topic, strings.Repeat("<b>hello</b> ", 50)); err != nil {
 			t.Fatal(err)
 		}
 		x.await(waitTimeout, "#events", "<b>hello</b>")
+		x.until("a long message wraps", "document.documentElement.scrollWidth <= innerWidth")
 	}
 	x.clean()
 
