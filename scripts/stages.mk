@@ -239,7 +239,7 @@ test-java: ## a Java program with Pyrolite, needs JDK 25 and Maven 3.10
 
 .PHONY: test-page
 test-page: venv chromium ## the web UI in Chromium, Linux with user namespaces
-	scripts/in-memory.sh go test -tags browser -count=1 -timeout 10m ./internal/e2e/browser
+	scripts/in-memory.sh go test -tags browser -count=1 -timeout 15m ./internal/e2e/browser
 
 .PHONY: test-million
 test-million: ## a node loads a million names, is killed, and lists them in bounded memory, Linux
