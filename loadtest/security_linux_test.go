@@ -75,6 +75,9 @@ func TestSecureTestServers(t *testing.T) {
 		if !rep.OK || rep.Total.Failed() > 0 {
 			t.Errorf("%s: %d failed calls, problems %q", servers, rep.Total.Failed(), rep.Problems)
 		}
+		if !rep.Target.Secure {
+			t.Errorf("%s: the report does not say that the run was secured", servers)
+		}
 	}
 }
 
