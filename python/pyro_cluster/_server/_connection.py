@@ -23,6 +23,7 @@ from ._held_replies import HeldReplies
 from ._watcher import WATCHER
 
 FIRST_READ = 1 << 14  # an idle connection has this much allocated
+_PAUSE_MS = 100  # A busy iterator asks for its next item sooner.
 _CHUNK = 1 << 20
 _MAX_READ_AHEAD = 1 << 20
 # Seconds that a wait lasts before its socket is watched, so that a short call does not pay for the watcher.
@@ -165,6 +166,16 @@ class Connection(socketutil.SocketConnection):  # type: ignore[misc]
             with contextlib.suppress(OSError, ValueError), self._without_blocking():
                 sent = self.sock.send(self._unsent_notice)
                 self._unsent_notice = self._unsent_notice[sent:]
+
+    def await_request_in_turn(self) -> None:
+        """Wait until there is something to read. After a pause, let the watcher end the wait, which paces its threads."""
+        is_decrypted = isinstance(self.sock, ssl.SSLSocket) and self.sock.pending()
+        if self.unread or is_decrypted or poller(self.sock.fileno())(_PAUSE_MS):
+            return
+        readable = threading.Event()
+        with WATCHER.watch(self.sock.fileno(), readable) as is_watched:
+            if is_watched:
+                readable.wait()
 
     def is_lost(self) -> bool:
         """Report whether the client is known to have hung up. Only the connection's own thread may ask."""

@@ -36,6 +36,7 @@ from ._on_loop import OnLoop
 from ._reactor import REACTOR
 from ._stats import NOT_EXECUTED, STATS, UNKNOWN
 from ._tls import Knocked, answer_knock, is_unchanged
+from ._waking import CROWD
 
 log = logging.getLogger("pyro_cluster.serve")
 
@@ -389,6 +390,8 @@ class Daemon:
             self._multiplex(connection, fast_path)
             return
         while self._answer(connection):
+            if connection.iterators and len(self._iterators) > CROWD:
+                connection.await_request_in_turn()
             if fast_path:
                 fast_path.answer_while_eligible()
 

@@ -65,6 +65,9 @@ class Iterators:
         self.delivered = 0
         """The number of items so far. Threads share it without a lock, and may lose a count."""
 
+    def __len__(self) -> int:
+        return len(self._open)
+
     def add(self, items: Iterator[Any], reader: Connection, context: contextvars.Context) -> str:
         key, lifetime = str(uuid.uuid4()), config.ITER_STREAM_LIFETIME
         call, now = context[CURRENT], time.monotonic()

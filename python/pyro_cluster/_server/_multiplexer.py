@@ -33,6 +33,7 @@ from ._fast_path import FastPath
 from ._lane import Lane
 from ._on_loop import LoopCall, OnLoop
 from ._shared_socket import SharedSocket
+from ._waking import pace
 from ._workers import WATCHDOG, Paces, Workers
 
 log = logging.getLogger("pyro_cluster.serve")
@@ -84,6 +85,7 @@ class Multiplexer:
         self._to_skip = 0  # the missing bytes of a request that is too large
         self._backlog = collections.deque[Lane]()
         self._delay = 0.0  # seconds for which slow calls have held up the backlog
+        self._woken = 0  # threads that the latest read has woken
 
     @property
     def idle_since(self) -> float | None:
@@ -131,6 +133,7 @@ class Multiplexer:
             if self.idle_since is not None:
                 raise errors.ConnectionClosedError("the server has closed the connection after a refusal")
         self._used_at = time.monotonic()
+        self._woken = 0
         return data
 
     def _parse(self, data: bytes) -> None:
@@ -163,6 +166,7 @@ class Multiplexer:
                 self._lanes.pop(number, None)
                 lane.is_given_up = True
                 lane.cancel()
+                self._pace_waking()
         elif lane is None:
             lane = Lane(self._connection, number, flags, message, self._make_way)
             if not is_oneway:
@@ -175,13 +179,19 @@ class Multiplexer:
             lane.steps.put(message)
             if is_oneway:
                 lane.steps.put(None)
+            self._pace_waking()
         else:
             raise errors.ProtocolError(f"two requests in flight have the sequence number {number}")
+
+    def _pace_waking(self) -> None:
+        self._woken += 1
+        pace(self._woken)
 
     def _end(self, error: Exception) -> None:
         self._socket.close()
         for lane in self._lanes.copy().values():
             lane.cancel()
+            self._pace_waking()
         self._error = error
         if not self._running:
             self._finished.set()

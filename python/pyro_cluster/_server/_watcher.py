@@ -12,6 +12,7 @@ from collections.abc import Iterator
 
 from .._io._process import reset_after_fork
 from .._io._runtime import log
+from ._waking import pace
 
 _MAX_SOCKETS = 500 if sys.platform == "win32" else sys.maxsize  # select() on Windows takes 512
 _RETRY = 0.1  # seconds
@@ -125,7 +126,7 @@ class Watcher:
             if not sockets.events:
                 self._retire()
                 return
-        for key, _ in sockets.selector.select():
+        for woken, (key, _) in enumerate(sockets.selector.select()):
             if key.fileobj is sockets.nudges:
                 sockets.nudges.recv(4096)
                 continue
@@ -134,6 +135,7 @@ class Watcher:
                 readable = sockets.remove(key.fd) if key.fd in sockets.events else None
             if readable is not None:
                 readable.set()
+                pace(woken)
 
 
 WATCHER = Watcher()

@@ -185,6 +185,17 @@ def test_the_stream_of_a_go_client_that_hangs_up_lingers_only_if_that_is_a_route
     stream.proxy = None
 
 
+def test_a_crowd_of_streams_goes_on_and_ends_after_a_pause(site):
+    site.serve(max_concurrency_of={"generate": 300})
+    proxy = site.enter_context(pc.connect(site.address, timeout=WAIT_TIMEOUT, max_connections=400)).proxy(site.name)
+    streams = [proxy.generate() for _ in range(300)]
+    time.sleep(0.15)
+    assert len(list(streams[-1])) == 2
+    for stream in streams:
+        stream.close()
+    wait_until(lambda: not site.gauge("open_streams", "generate"))
+
+
 def test_a_stream_whose_caller_has_left_before_its_opening_does_not_linger(site, monkeypatch):
     monkeypatch.setattr(Pyro5.config, "ITER_STREAM_LINGER", 10 * WAIT_TIMEOUT)
     model = site.serve(max_concurrency_of={"chat": 1})
