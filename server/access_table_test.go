@@ -173,6 +173,7 @@ func methodAccess(server python.URI) map[string]map[string]accessRow {
 		"Pyro.EventService": {
 			"topics":                needs(authenticated),
 			"subscription_problems": needs(authenticated),
+			"subscriber_names":      needs(authenticated, "name"),
 			"subscribers_since":     needs(authenticated, "name"),
 			// These check each event, and report refusals in their result.
 			"publish_events": needs(authenticated, somePublisher, 1, []byte{}),

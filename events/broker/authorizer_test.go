@@ -184,6 +184,7 @@ func TestACL(t *testing.T) {
 			"read_stream": true, "close_stream": true, "next_events": true, "confirm_receipt": true, "extend_events": true, "leave_subscription": true, // need a key, which only who may subscribe has
 			"topics":                true, // see TestACLOfLists
 			"subscription_problems": true, // see TestProblemDenied
+			"subscriber_names":      true, // it filters, as subscription_problems does
 			"subscribers_since":     true, // it filters, as subscription_problems does
 			"send_no_ack":           true, // is send without an answer
 		}

@@ -39,6 +39,7 @@ func (cs *cursors) methods() []expose.Method {
 		{Name: "confirm_receipt", Params: append(params("subscriber", "received"), optional("withdrawn", []byte{})), Contract: expose.Idempotent, Func: cs.callReceipt},
 		{Name: "subscription_problems", Contract: expose.ReadOnly, Func: cs.callProblems},
 		{Name: "subscribers_since", Params: params("name"), Contract: expose.ReadOnly, Func: cs.callSubscribersSince},
+		{Name: "subscriber_names", Params: params("name"), Contract: expose.ReadOnly, Func: cs.callSubscriberNames},
 		{Name: "leave_subscription", Params: params("subscriber"), Contract: expose.Idempotent, Func: cs.callLeave},
 		{Name: "ack_events", Params: append(params("topic", "name", "events"), optional("group", "")), Contract: expose.Idempotent, Func: cs.callAck},
 		{Name: "extend_events", Params: params("subscriber", "events"), Contract: expose.Idempotent, Func: cs.callExtend},
@@ -326,10 +327,19 @@ func (cs *cursors) leave(ctx context.Context, key string) {
 	}
 }
 
-// callSubscribersSince returns when each subscriber of the subscriptions with a name has joined this
-// node, in microseconds since 1970. Only the leader has subscribers. It omits the topics that the
-// caller may not subscribe to.
+// callSubscribersSince returns when each subscriber has joined this node, in microseconds since 1970.
 func (cs *cursors) callSubscribersSince(ctx context.Context, args []any) (any, error) {
+	return cs.describeSubscribers(ctx, args, func(m *member) any { return m.joined.UnixMicro() })
+}
+
+// callSubscriberNames returns the name that each subscriber has given itself.
+func (cs *cursors) callSubscriberNames(ctx context.Context, args []any) (any, error) {
+	return cs.describeSubscribers(ctx, args, func(m *member) any { return m.name })
+}
+
+// describeSubscribers returns a value for each subscriber of the subscriptions with a name. Only the
+// leader has subscribers. It omits the topics that the caller may not subscribe to.
+func (cs *cursors) describeSubscribers(ctx context.Context, args []any, describe func(*member) any) (any, error) {
 	allowed, err := cs.auth.Allowed(ctx, subscribeAction)
 	if err != nil {
 		return nil, err
@@ -341,13 +351,13 @@ func (cs *cursors) callSubscribersSince(ctx context.Context, args []any) (any, e
 	cs.mu.Lock()
 	members := slices.Collect(maps.Values(cs.members))
 	cs.mu.Unlock()
-	times := []any{}
+	values := []any{}
 	for _, m := range members {
 		if m.id.name == name && allowed(m.id.topic) && !m.isAwaited() {
-			times = append(times, m.joined.UnixMicro())
+			values = append(values, describe(m))
 		}
 	}
-	return times, nil
+	return values, nil
 }
 
 func (cs *cursors) callAck(ctx context.Context, args []any) (any, error) {

@@ -230,6 +230,10 @@ func TestSubscribersSince(t *testing.T) {
 			if err := joe.Call(t.Context(), "subscribers_since", &times, name); err != nil || len(times) != subscribers {
 				t.Errorf("%s: got %v, %v, want %d subscribers", name, times, err, subscribers)
 			}
+			var names []string
+			if err := joe.Call(t.Context(), "subscriber_names", &names, name); err != nil || len(names) != subscribers {
+				t.Errorf("%s: got the names %q, %v, want %d subscribers", name, names, err, subscribers)
+			}
 		}
 		want("x", 1)
 		want("y", 0)
