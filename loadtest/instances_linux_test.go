@@ -20,8 +20,9 @@ import (
 
 // userProgram serves or works under the name of its first argument, and has a child that leaves its
 // process group.  It records both process ids in the file of its second argument.
+// The second copy of a worker has two subscriptions.
 const userProgram = `
-import os, subprocess, sys
+import os, subprocess, sys, threading
 import pyro_cluster as pc
 
 name, pids = sys.argv[1:]
@@ -43,8 +44,12 @@ class Service:
 if name == "worker":
     with pc.connect(timeout=60) as cluster:
         cluster.create_topic("jobs")
-        for job in cluster.subscribe("jobs", durable=name):
-            job.ack()
+        def work():
+            for job in cluster.subscribe("jobs", durable=name):
+                job.ack()
+        if pids.endswith("2.pids"):
+            threading.Thread(target=work, daemon=True).start()
+        work()
 pc.serve(name, Service(), replicated=name == "bank")
 `
 
@@ -150,7 +155,6 @@ func TestFaultsOfPrograms(t *testing.T) {
 		heal := inject(fault.Kill, name, "--")
 		// The nodes still know the killed process, which must not pass for its successor.
 		c := w.copyNamed(name)
-		c.latest.Store(&launch{Tree: c.latest.Load().Tree, at: time.Now()})
 		w.mark(w.down, name, false)
 		if _, err := w.checkCopies(t.Context(), c.program, w.copiesOf(c.program), nil); err == nil {
 			t.Errorf("%s counts as ready while it is dead", name)

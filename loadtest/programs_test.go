@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 )
 
 func bankSettings() Settings {
@@ -64,21 +63,6 @@ func TestProgramsAreAccepted(t *testing.T) {
 	got := []string{c.describeSpawn(), c.programs[0].command, forCopy(c.programs[1].command, 2)}
 	if want := []string{"nodes: 3, bank: 3, shop.s3: 2", "A=1 python bank.py", "serve 8002 ${copy}"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
-	}
-}
-
-func TestKilledWorkerDoesNotCount(t *testing.T) {
-	t.Parallel()
-	restarted, survivor := new(programCopy), new(programCopy)
-	restarted.latest.Store(&launch{at: time.Unix(10, 0)})
-	survivor.latest.Store(&launch{at: time.Unix(0, 0)})
-	copies := []*programCopy{restarted, survivor}
-	before := []time.Time{time.Unix(2, 0), time.Unix(1, 0)}
-	if got := countWorking(copies, before); got != 1 {
-		t.Errorf("%d copies work before the restarted one has joined, want 1", got)
-	}
-	if got := countWorking(copies, append([]time.Time{time.Unix(11, 0)}, before...)); got != 2 {
-		t.Errorf("%d copies work after it has joined, want 2", got)
 	}
 }
 

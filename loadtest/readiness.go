@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -22,8 +23,7 @@ const (
 	probeTimeout = 2 * time.Second // limit for one request to a node or program
 )
 
-// errPaused is why a copy is not ready while a fault has paused it, or one of its countedCopies.  Its time to get
-// ready begins anew afterwards.
+// errPaused is why a copy is not ready while a fault has paused it.  Its time to get ready begins anew afterwards.
 var errPaused = errors.New("it is paused")
 
 // awaitPrograms returns when every copy of a program serves, except those that a fault keeps down.
@@ -60,19 +60,13 @@ func (w *testbed) runningCopies(p *program) []*programCopy {
 	return slices.DeleteFunc(w.copiesOf(p), func(c *programCopy) bool { return len(w.running([]string{c.name})) == 0 })
 }
 
-// countedCopies returns the copies that must each have a server or worker before the awaited ones count as ready.
-// These are the running copies, and the awaited ones even if a fault has paused them since the check began.  A paused
-// copy also counts if it is newer than all awaited ones, because its worker would pass for one of theirs.
+// countedCopies returns the copies that must each have a server before the awaited ones count as ready by the number
+// of servers.  These are the running copies, and the awaited ones even if a fault has paused them since the check began.
 func (w *testbed) countedCopies(awaited []*programCopy) []*programCopy {
-	newest := slices.MinFunc(awaited, newestFirst)
-	return slices.DeleteFunc(w.copiesOf(newest.program), func(c *programCopy) bool {
-		isRunning := len(w.running([]string{c.name})) == 1
-		isNewer := newestFirst(c, newest) < 0 && !w.isDown(c.name)
-		return !isRunning && !isNewer && !slices.Contains(awaited, c)
+	return slices.DeleteFunc(w.copiesOf(awaited[0].program), func(c *programCopy) bool {
+		return len(w.running([]string{c.name})) == 0 && !slices.Contains(awaited, c)
 	})
 }
-
-func newestFirst(a, b *programCopy) int { return b.latest.Load().at.Compare(a.latest.Load().at) }
 
 // awaitReady repeats a check of a program until it passes.
 func (w *testbed) awaitReady(ctx context.Context, p *program, check func() (suspect *programCopy, err error)) error {
@@ -114,28 +108,26 @@ func (w *testbed) checkCopies(ctx context.Context, p *program, copies []*program
 	if len(idle) == 0 {
 		return nil, nil
 	}
-	// The nodes do not know which copy a worker is, so all are counted.
-	running := w.countedCopies(copies)
-	slices.SortFunc(running, newestFirst)
-	workers := countWorking(running, w.workers(ctx, p.name))
-	if workers >= len(running) {
+	workers := w.workers(ctx, p.name)
+	idle = slices.DeleteFunc(slices.Clone(idle), func(c *programCopy) bool { return c.hasWorker(workers) })
+	if len(idle) == 0 {
 		return nil, nil
 	}
-	if len(w.running(namesOf(running))) < len(running) {
-		return idle[0], errPaused // a paused copy cannot join, so the count can be complete only after its pause
-	}
-	found := fmt.Sprintf("found %d", max(len(servers), workers))
-	if len(servers) >= len(running) {
+	wanted := len(w.countedCopies(copies))
+	found := fmt.Sprintf("found %d", max(len(servers), len(workers)))
+	if max(len(servers), len(workers)) >= wanted {
 		found += ", but none of " + idle[0].name
 	}
 	if err != nil {
 		found += fmt.Sprintf(" (%v)", err)
 	}
-	isNameUnknown := err == nil && len(service.members) == 0 && workers == 0
-	if isNameUnknown {
+	switch {
+	case err == nil && len(service.members) == 0 && len(workers) == 0:
 		found += fmt.Sprintf(". Name the program after what it serves, or give --ready %s=URL", p.name)
+	case len(workers) > 0 && !slices.ContainsFunc(w.copiesOf(p), func(c *programCopy) bool { return c.hasWorker(workers) }):
+		found += fmt.Sprintf(". No worker is a process of the command: if they run in containers, give --ready %s=URL", p.name)
 	}
-	return idle[0], fmt.Errorf("waited for %d servers or workers of the group, replicated object or consumer group %q, and %s", len(running), p.name, found)
+	return idle[0], fmt.Errorf("waited for %d servers or workers of the group, replicated object or consumer group %q, and %s", wanted, p.name, found)
 }
 
 // copiesWithoutLiveServer is like copiesWithoutServer, but probes the servers again before it reports that every
@@ -219,13 +211,13 @@ func (w *testbed) listeningServers(ctx context.Context, p *program) []python.URI
 	return uris
 }
 
-// workers returns when each worker of a consumer group has joined it, the latest first.  Only the
-// leader knows them, so it asks every node, and returns the longest answer.
-func (w *testbed) workers(ctx context.Context, group string) []time.Time {
+// workers returns the process ids that the workers of a consumer group have given.  Only the leader knows them, so
+// it asks every node.  It may still list a worker that was killed.
+func (w *testbed) workers(ctx context.Context, group string) []int {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	addresses := w.nodes.Addresses()
-	answers := make([][]time.Time, len(addresses))
+	answers := make([][]string, len(addresses))
 	var wg sync.WaitGroup
 	for i, address := range addresses {
 		uri, err := python.ParseURI("PYRO:" + events.ObjectID + "@" + address)
@@ -235,28 +227,21 @@ func (w *testbed) workers(ctx context.Context, group string) []time.Time {
 		wg.Go(func() {
 			proxy := core.NewProxy(uri, w.proxy)
 			defer proxy.Close()
-			var joined []int64
-			_ = proxy.Call(ctx, "subscribers_since", &joined, group) // a node that does not answer has no workers
-			for _, micros := range joined {
-				answers[i] = append(answers[i], time.UnixMicro(micros))
-			}
+			_ = proxy.Call(ctx, "subscriber_names", &answers[i], group) // a node that does not answer has no workers
 		})
 	}
 	wg.Wait()
-	longest := slices.MaxFunc(answers, func(a, b []time.Time) int { return len(a) - len(b) })
-	slices.SortFunc(longest, func(a, b time.Time) int { return b.Compare(a) })
-	return longest
-}
-
-// countWorking counts the copies that have a worker.  Both lists have the latest first.  The leader
-// may need seconds to notice that a worker was killed, so a worker only counts for a copy that was
-// started before the worker joined.
-func countWorking(copies []*programCopy, joined []time.Time) int {
-	working := 0
-	for _, c := range copies {
-		if working < len(joined) && joined[working].After(c.latest.Load().at) {
-			working++
+	var pids []int
+	for _, name := range slices.Concat(answers...) {
+		_, number, _ := strings.CutLast(name, ", pid ")
+		if pid, err := strconv.Atoi(number); err == nil && !slices.Contains(pids, pid) {
+			pids = append(pids, pid)
 		}
 	}
-	return working
+	return pids
+}
+
+// hasWorker reports whether one of the workers is a process of the copy.
+func (c *programCopy) hasWorker(pids []int) bool {
+	return slices.ContainsFunc(pids, c.latest.Load().Has)
 }

@@ -2,7 +2,6 @@ package loadtest
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -62,7 +61,7 @@ func (h hangingRestart) restartWorker(t *testing.T, c *programCopy) {
 		t.Fatal(err)
 	}
 	h.mark(h.down, c.name, false)
-	for began := time.Now(); countWorking([]*programCopy{c}, h.workers(t.Context(), c.program.name)) == 0; time.Sleep(readyPoll) {
+	for began := time.Now(); !c.hasWorker(h.workers(t.Context(), c.program.name)); time.Sleep(readyPoll) {
 		if time.Since(began) > time.Minute {
 			t.Fatalf("%s has not joined", c.name)
 		}
@@ -126,21 +125,39 @@ func TestKilledServerDoesNotMakeAHangingCopyReady(t *testing.T) {
 	}
 }
 
-// While a newer worker is paused, nobody can tell whose worker has joined.  That must not use up --ready-timeout.
-func TestPauseOfANewerWorkerStopsTheClock(t *testing.T) {
+// The other copy has two subscriptions, both of which are newer than the start of the hanging one.
+func TestWorkersOfAnotherCopyDoNotMakeAHangingCopyReady(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
 	h := newHangingRestart(t, "worker")
-	hanging, newer := h.copies[0], h.copies[1]
-	h.restartWorker(t, newer)
-	resume := h.inject(t, fault.Pause, newer.name)
-	if _, err := h.checkCopies(t.Context(), hanging.program, []*programCopy{hanging}, nil); !errors.Is(err, errPaused) {
-		t.Errorf("got %v, want %v", err, errPaused)
-	}
-	if err := resume(t.Context()); err != nil {
-		t.Fatal(err)
+	hanging, other := h.copies[0], h.copies[1]
+	h.restartWorker(t, other)
+	if _, err := h.checkCopies(t.Context(), hanging.program, []*programCopy{hanging}, nil); err == nil {
+		t.Errorf("%s counts as ready", hanging.name)
 	}
 	h.awaitHealed(t)
+}
+
+func TestRestartedWorkerIsReadyWhileANewerOneIsPaused(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	h := newHangingRestart(t, "worker")
+	newer := h.copies[1]
+	h.inject(t, fault.Kill, newer.name)
+	if err := h.launch(t.Context(), newer); err != nil {
+		t.Fatal(err)
+	}
+	h.mark(h.down, newer.name, false)
+	h.inject(t, fault.Pause, newer.name) // before it has joined
+	h.release()
+	select {
+	case err := <-h.healed:
+		if err != nil {
+			t.Error(err)
+		}
+	case <-time.After(readyTimeout):
+		t.Error("the restarted worker does not count as ready")
+	}
 }
 
 func TestRandomTargetIsReadyIfAnyIs(t *testing.T) {

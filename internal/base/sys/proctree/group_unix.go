@@ -51,6 +51,11 @@ func startWatchdog(group int) *exec.Cmd {
 
 func (g *group) hasGroup() bool { return !g.terminal && syscall.Kill(-g.cmd.Process.Pid, 0) == nil }
 
+func (g *group) has(pid int) bool {
+	id, err := syscall.Getpgid(pid)
+	return err == nil && id == g.cmd.Process.Pid
+}
+
 func (g *group) signalCommand(s syscall.Signal) {
 	// Errors are ignored, because the processes may have just exited.
 	if g.terminal {

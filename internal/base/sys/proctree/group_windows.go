@@ -3,6 +3,7 @@ package proctree
 import (
 	"fmt"
 	"os/exec"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -73,6 +74,8 @@ func resumeInJob(pid int) (windows.Handle, error) {
 }
 
 func (g *group) hasGroup() bool { return len(g.pids()) > 0 }
+
+func (g *group) has(pid int) bool { return slices.Contains(g.pids(), uintptr(pid)) }
 
 func (g *group) signalCommand(s syscall.Signal) { g.signalAll(s, false) }
 

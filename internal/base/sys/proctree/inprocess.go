@@ -42,3 +42,5 @@ func (p *inProcess) wait(started func(*os.Process), leftover func()) (Result, er
 }
 
 func (p *inProcess) listeners() []netip.AddrPort { return p.group.Load().listeners() }
+
+func (p *inProcess) has(pid int) bool { return p.group.Load().has(pid) }

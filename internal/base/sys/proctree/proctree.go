@@ -72,6 +72,8 @@ type supervisor interface {
 	wait(started func(*os.Process), leftover func()) (Result, error)
 	// listeners returns the TCP addresses on which the processes listen.
 	listeners() []netip.AddrPort
+	// has reports whether a process is one of the processes.
+	has(pid int) bool
 }
 
 func run(cmd *exec.Cmd, opts Options, start func(*exec.Cmd, settings) (supervisor, error)) (Result, error) {

@@ -188,3 +188,14 @@ func canBeSubreaper() bool {
 	// A kernel that knows the request fails only when it stores the answer at address 0.
 	return errors.Is(unix.Prctl(unix.PR_GET_CHILD_SUBREAPER, 0, 0, 0, 0), unix.EFAULT)
 }
+
+// has looks for the supervisor among the ancestors, since it adopts all orphans.
+func (p *subprocess) has(pid int) bool {
+	for {
+		ancestor, err := readProcess(pid)
+		if err != nil || ancestor.parent == p.cmd.Process.Pid {
+			return err == nil
+		}
+		pid = ancestor.parent
+	}
+}

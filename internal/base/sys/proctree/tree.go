@@ -59,6 +59,9 @@ func (t *Tree) SignalAll(s syscall.Signal) { t.supervisor.send(request{Signal: s
 // Listeners returns the TCP addresses on which the processes listen.  See [CheckListens].
 func (t *Tree) Listeners() []netip.AddrPort { return t.supervisor.listeners() }
 
+// Has reports whether a process belongs to the tree.  On macOS it must have stayed in the command's group.
+func (t *Tree) Has(pid int) bool { return t.supervisor.has(pid) }
+
 // Ended is closed within about a second of the command's end.  Other processes may still run.
 func (t *Tree) Ended() <-chan struct{} { return t.ended }
 
