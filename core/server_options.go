@@ -100,7 +100,7 @@ type DaemonOptions struct {
 	StreamLifetime time.Duration
 	// StreamLinger is how long an item stream outlives the connection that used it last: a client
 	// that connects again may go on with it. Zero means 30 s, as in Pyro5; negative means not at
-	// all.
+	// all.  The streams of Plain proxies and of the Python package never linger, since those cannot go on.
 	StreamLinger time.Duration
 	// MaxStreams bounds the item streams; beyond it methods that return an iterator fail.  Zero
 	// means 10,000.

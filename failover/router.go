@@ -34,6 +34,7 @@ type Router struct {
 	resolver      Resolver
 	opts          Options
 	onewayTimeout time.Duration // replaces CallTimeout for one-way calls
+	pingers       pingers
 
 	mu     sync.Mutex // guards what follows
 	groups map[string]*routed
@@ -43,8 +44,8 @@ type Router struct {
 // routed is a group that clients of a router call.
 type routed struct {
 	*Proxy
-	clients int // guarded by Router.mu
-	pingers pingers
+	clients int      // guarded by Router.mu
+	pingers *pingers // those of the router
 }
 
 // NewRouter returns a router to the groups that r knows.
@@ -92,7 +93,7 @@ func (r *Router) enter(name string) *routed {
 	defer r.mu.Unlock()
 	g := r.groups[name]
 	if g == nil {
-		g = &routed{Proxy: New(name, r.resolver, r.opts)}
+		g = &routed{Proxy: New(name, r.resolver, r.opts), pingers: &r.pingers}
 		g.routes = true
 		r.recallLocked(g.Proxy)
 		r.groups[name] = g

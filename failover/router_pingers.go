@@ -10,11 +10,16 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/errcode"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/tcpdial"
 )
 
-// pingers are the proxies with which a router pings the members of a group.  All sessions at one address
-// share a proxy, which lasts as long as they do.  The zero value is ready.
+// pingerLinger is how long a pinger lasts at least that was opened in advance.  Otherwise a client that
+// connects for each call would cost the member a second handshake each time.
+const pingerLinger = time.Minute
+
+// pingers are the proxies with which a router pings members.  All sessions at one address share a proxy, which
+// lasts as long as they do.  The zero value is ready.
 type pingers struct {
 	mu  sync.Mutex // guards all, and the users of each pinger
 	all map[pingerKey]*pinger
@@ -30,7 +35,8 @@ type pinger struct {
 	owner     *pingers
 	key       pingerKey
 	users     int
-	isOpening atomic.Bool
+	lingers   atomic.Bool
+	isOpening atomic.Bool // it stays set once the member has refused the router's own credentials
 }
 
 // acquire returns the pinger of a member at an address, which the caller must release.  It does not resolve the
@@ -61,12 +67,27 @@ func (p *pinger) open(timeout time.Duration) {
 	if p.isOpening.Swap(true) {
 		return
 	}
+	if !p.lingers.Swap(true) {
+		p.linger()
+	}
 	go func() {
-		defer p.isOpening.Store(false)
 		ctx, cancel := context.WithTimeout(context.Background(), timeout)
 		defer cancel()
-		_ = p.proxy.Ping(ctx) // If it fails, the next PING connects.
+		err := p.proxy.Ping(ctx) // If it fails, the next PING connects.
+		code, isRefused := errcode.OfRefusal(err)
+		p.isOpening.Store(isRefused && code != errcode.TooManyConnections && code != errcode.ShuttingDown)
 	}()
+}
+
+// linger makes a timer one of the pinger's users.  The caller must be one too.
+func (p *pinger) linger() {
+	p.owner.mu.Lock()
+	defer p.owner.mu.Unlock()
+	p.users++
+	time.AfterFunc(pingerLinger, func() {
+		p.lingers.Store(false)
+		p.release()
+	})
 }
 
 func (p *pinger) release() {

@@ -50,12 +50,28 @@ func TestRouterKeepsSlowCallAtFullTLSServer(t *testing.T) {
 		near, far := net.Pipe()
 		return near, far.Close()
 	}
-	p := stock(t, serveRouter(t, failover.NewRouter(failover.Static(uri), opts)).URI("sleeper"))
+	routed := serveRouter(t, failover.NewRouter(failover.Static(uri), opts)).URI("sleeper")
+	p := stock(t, routed)
 	if err := p.Call(t.Context(), "sleep", nil, 0.0); err != nil {
 		t.Fatal(err)
 	}
 	for limit := time.Now().Add(10 * time.Second); dials.Load() < 2 && time.Now().Before(limit); {
 		time.Sleep(time.Millisecond)
+	}
+	p.Close()
+	for range 3 { // Later sessions find the connection for pings open.
+		p = stock(t, routed)
+		if err := p.Call(t.Context(), "sleep", nil, 0.0); err != nil {
+			t.Fatal(err)
+		}
+		p.Close()
+	}
+	if got := dials.Load(); got != 5 {
+		t.Errorf("four sessions have made %d connections, want 5", got)
+	}
+	p = stock(t, routed)
+	if _, err := p.Metadata(t.Context()); err != nil {
+		t.Fatal(err)
 	}
 	isFull.Store(true)
 	if err := p.Call(t.Context(), "sleep", nil, 1.8); err != nil {
