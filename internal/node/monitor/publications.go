@@ -26,7 +26,7 @@ func (r *refusals) deniedPublicationsLocked(node string) (all []naming.Condition
 		return cmp.Or(cmp.Compare(a.topic, b.topic), cmp.Compare(a.client, b.client))
 	}
 	for p, e := range r.publications.lasting(byText) {
-		what := fmt.Sprintf("%s has denied %d publications in %.0f s", node, e.count, e.last.Sub(e.first).Seconds())
+		what := fmt.Sprintf("%s has denied %d requests in %.0f s", node, e.count, e.last.Sub(e.first).Seconds())
 		switch {
 		case p == publication{}:
 			what += ", to too many topics or clients to list"

@@ -37,6 +37,15 @@ func (c counts) attempts() float64 { return c.calls + c.stuck }
 // unanswered are the attempts that were refused or late.
 func (c counts) unanswered() float64 { return c.refused + c.late + c.stuck }
 
+// unexcused are the unanswered attempts that show a hang.  Streams that deliver explain why a server refuses
+// calls, but not why calls hang.
+func (c counts) unexcused(isDelivering bool) float64 {
+	if isDelivering {
+		return c.unanswered() - c.refused
+	}
+	return c.unanswered()
+}
+
 // answered are the attempts that got a result or an exception in time.
 func (c counts) answered() float64 { return c.attempts() - c.unanswered() }
 

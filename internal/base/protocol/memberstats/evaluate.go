@@ -67,9 +67,9 @@ func evaluate(members []Member, evidence []counts, allRaise bool) {
 			m.Problem, m.Evidence = Hung, fmt.Sprintf("one call has blocked it for %.0f s", m.Total.Blocked)
 		case m.Total.Overdue >= maxOverdue:
 			m.Problem, m.Evidence = Hung, fmt.Sprintf("a call still runs %.0f s after its caller's deadline", m.Total.Overdue)
-		case m.Calls > 0 && c.items == 0 && c.late+c.refused >= max(minBad, c.calls): // Go methods and queues give up at the deadline
+		case m.Calls > 0 && c.unexcused(c.items > 0)-c.stuck >= max(minBad, c.calls): // Go methods and queues give up at the deadline
 			m.Problem, m.Evidence = Hung, fmt.Sprintf("none of the last %.0f attempts to call it was answered in time", c.calls)
-		case m.Total.Oldest >= maxSilent && countsOf(&m.Total).open >= minPiledUp && m.Calls == 0 && c.items == 0 && peerIsQuick:
+		case m.Total.Oldest >= maxSilent && countsOf(&m.Total).open >= minPiledUp && m.Calls == 0 && peerIsQuick:
 			m.Problem, m.Evidence = Hung, fmt.Sprintf("%d calls have run for up to %.0f s, and it answers none while its peers do", m.Total.Running, m.Total.Oldest)
 		}
 	}

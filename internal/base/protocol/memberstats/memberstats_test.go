@@ -408,3 +408,21 @@ func TestFullServerOfStreamsIsHungOnlyIfTheyStop(t *testing.T) {
 		}
 	})
 }
+
+func TestWorkingStreamDoesNotHideHangingCalls(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var table Table
+		r := Report{Calls: 100, Seconds: 1}
+		for range 40 {
+			time.Sleep(Interval)
+			r.Uptime += Interval.Seconds()
+			r.Items, r.Running, r.Oldest = r.Items+10, 8, r.Uptime
+			if _, err := table.Put("g", "a", new(r)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got := table.Service("g", uris[:1]).Problem; got != Hung {
+			t.Errorf("the service is %q", got)
+		}
+	})
+}

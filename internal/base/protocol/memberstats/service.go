@@ -112,7 +112,8 @@ func (s service) hasSoundMember() bool {
 }
 
 // hung finds a service that has stopped answering.  An attempt is unanswered if it was refused, or was
-// answered after its deadline.  An item of a stream is an answer.  The service is hung in any of these cases:
+// answered after its deadline.  Refusals do not count while the member's streams deliver.  The service is
+// hung in any of these cases:
 //
 //   - It has not answered any call in time for minTrouble seconds, and at least minBad attempts were
 //     unanswered in that time.
@@ -127,7 +128,8 @@ func (s service) hung() string {
 		now := countsOf(&h.latest)
 		silent = min(silent, now.uptime-h.answered.uptime)
 		blocked = min(blocked, h.latest.Blocked)
-		unanswered += now.since(h.answered).unanswered()
+		isDelivering := h.deliveredAt > 0 && now.uptime-h.deliveredAt < minTrouble
+		unanswered += now.since(h.answered).unexcused(isDelivering)
 		open += now.open
 		oldest = max(oldest, h.latest.Oldest)
 	}

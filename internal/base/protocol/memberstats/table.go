@@ -39,7 +39,8 @@ type history struct {
 
 	raisedInARow float64 // calls since the last report in which one did not raise
 
-	answered counts // the counts when a call was last answered in time, or a stream delivered an item
+	answered    counts  // the counts when a call was last answered in time
+	deliveredAt float64 // the uptime at which a stream last delivered an item; 0 if none has
 	// The uptimes between which attempts went unanswered, with no pause of maxIdle.
 	unansweredFrom, unansweredAt float64
 	// longestPause is the longest recent time between two reports with such attempts.  It ended at pausedUntil.
@@ -120,7 +121,10 @@ func (h *history) record(now, growth counts) {
 	} else {
 		h.raisedInARow += growth.calls
 	}
-	if growth.answered() > 0 || growth.items > 0 {
+	if growth.items > 0 {
+		h.deliveredAt = now.uptime
+	}
+	if growth.answered() > 0 {
 		// Idleness before a burst is no outage, so attempts must have gone unanswered before this report.
 		wasFailing := countsOf(&h.latest).since(h.answered).unanswered() > 0
 		if silence := now.since(h.answered); wasFailing && silence.uptime >= minTrouble {
