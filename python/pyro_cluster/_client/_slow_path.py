@@ -290,10 +290,7 @@ class SlowPath:
             call.has_bulky_reply = reply.size > MAX_MULTIPLEXED_REQUEST or outcome is Outcome.ITERATOR
             if outcome is RETURNED:
                 member.failures.end_streak(call.name)
-                if attempt.is_late:
-                    member.failures.note_late_result()
-                else:
-                    group.policy.note_result(member, attempt.sent)
+                self._note_result(attempt)
             elif outcome is RAISED:
                 member.failures.extend_streak(call.name)
                 group.policy.note_exception(attempt, group.members)
@@ -317,6 +314,12 @@ class SlowPath:
             raise value
         return value
 
+    def _note_result(self, attempt: Attempt) -> None:
+        if attempt.is_late:
+            attempt.member.failures.note_late_result()
+        else:
+            self._group.policy.note_result(attempt.member, attempt.sent)
+
     def _goes_on_after(self, attempt: Attempt, error: BaseException) -> bool:
         """Report whether the call continues after an exception of its method."""
         call = self._call
@@ -330,7 +333,7 @@ class SlowPath:
         stream = attempt.reply.annotations.pop(_annotations.STREAM, None)
         if not stream:
             raise errors.ProtocolError("the result is an iterator, but the server does not allow streaming")
-        policy.note_result(attempt.member, attempt.sent)
+        self._note_result(attempt)
         group.returns_stream[call.name] = True
         stream_id = bytes(stream).decode()
         items = AsyncRemoteIterator(

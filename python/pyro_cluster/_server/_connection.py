@@ -23,7 +23,7 @@ from ._held_replies import HeldReplies
 from ._watcher import WATCHER
 
 FIRST_READ = 1 << 14  # an idle connection has this much allocated
-_PAUSE_MS = 100  # A busy iterator asks for its next item sooner.
+_PAUSE_MS = 250  # A busy iterator asks for its next item sooner.
 _CHUNK = 1 << 20
 _MAX_READ_AHEAD = 1 << 20
 # Seconds that a wait lasts before its socket is watched, so that a short call does not pay for the watcher.

@@ -166,7 +166,7 @@ class Multiplexer:
                 self._lanes.pop(number, None)
                 lane.is_given_up = True
                 lane.cancel()
-                self._pace_waking()
+                self._pace_ending(lane)
         elif lane is None:
             lane = Lane(self._connection, number, flags, message, self._make_way)
             if not is_oneway:
@@ -179,19 +179,21 @@ class Multiplexer:
             lane.steps.put(message)
             if is_oneway:
                 lane.steps.put(None)
-            self._pace_waking()
+                self._pace_ending(lane)
         else:
             raise errors.ProtocolError(f"two requests in flight have the sequence number {number}")
 
-    def _pace_waking(self) -> None:
-        self._woken += 1
-        pace(self._woken)
+    def _pace_ending(self, lane: Lane) -> None:
+        """Call this after telling a lane to end. If it has an iterator, that has woken a thread."""
+        if lane.steps is not None:
+            self._woken += 1
+            pace(self._woken, len(self._dispatcher.iterators))
 
     def _end(self, error: Exception) -> None:
         self._socket.close()
         for lane in self._lanes.copy().values():
             lane.cancel()
-            self._pace_waking()
+            self._pace_ending(lane)
         self._error = error
         if not self._running:
             self._finished.set()

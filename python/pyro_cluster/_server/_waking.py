@@ -12,7 +12,10 @@ CROWD = 256
 _AT_ONCE = 16
 
 
-def pace(woken: int) -> None:
-    """Let the other threads run, if this one has just woken so many in a row that they pile up."""
-    if woken > _AT_ONCE:
+def pace(woken: int, waiting: int) -> None:
+    """Let the other threads run, if this one has just woken many in a row, and a crowd may follow.
+
+    Beside a thread that computes, that takes 5 ms. So small numbers are not paced.
+    """
+    if woken > _AT_ONCE and waiting > CROWD:
         time.sleep(0)

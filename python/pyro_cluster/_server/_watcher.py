@@ -135,7 +135,7 @@ class Watcher:
                 readable = sockets.remove(key.fd) if key.fd in sockets.events else None
             if readable is not None:
                 readable.set()
-                pace(woken)
+                pace(woken, len(sockets.events))
 
 
 WATCHER = Watcher()

@@ -189,7 +189,7 @@ def test_a_crowd_of_streams_goes_on_and_ends_after_a_pause(site):
     site.serve(max_concurrency_of={"generate": 300})
     proxy = site.enter_context(pc.connect(site.address, timeout=WAIT_TIMEOUT, max_connections=400)).proxy(site.name)
     streams = [proxy.generate() for _ in range(300)]
-    time.sleep(0.15)
+    time.sleep(0.3)
     assert len(list(streams[-1])) == 2
     for stream in streams:
         stream.close()
