@@ -175,7 +175,7 @@ func TestCalibrateSteady(t *testing.T) {
 			within(t, "p50", rep.Total.Latency.P50, micros, 0.05)
 			within(t, "p90", rep.Total.Latency.P90, micros*1.4, 0.05)
 			within(t, "p99", rep.Total.Latency.P99, micros*1.49, 0.05)
-			if !rep.OK {
+			if !slices.Equal(rep.FailedBy, []string{"errors"}) { // no condition allows for them
 				t.Errorf("%s loop: got the problems %q", rep.Load.Mode, rep.Problems)
 			}
 		}

@@ -37,6 +37,7 @@ type Config struct {
 
 	hasDefaultCallers bool   // Callers follows from the rate
 	loadIdentity      string // empty without --secure
+	setupIdentity     string // empty without --secure or --setup
 	rules             rules  // empty without --acl-file
 
 	proxied bool // use the fault-injecting proxy even without network faults

@@ -199,6 +199,10 @@ func runsWithSpikes(rate float64) []stagedRun {
 		{name: "a queue that outlasts the span", spikes: high, queue: queues, slo: "p50{call}[after spike]<1s"},
 		{name: "slow for good after a spike", spikes: high, queue: sheds, troubles: staysSlow, slo: "recovery{call}<1h"},
 		{name: "slow for good without an error", spikes: high, queue: sheds, troubles: staysSlow, slo: "errors[after spike]=0"},
+		{
+			name: "slow but for the last few calls", spikes: high, queue: sheds, slo: "errors[after spike]=0",
+			troubles: []trouble{{from: 12, to: 28.7, delay: 600 * time.Millisecond}},
+		},
 		{name: "a shed spike without a limit on it", spikes: high, queue: sheds, slo: "p50{call}[before]<1s", passes: true},
 		{name: "slow in the phase after a spike", spikes: high, queue: sheds, troubles: staysSlow, slo: "p50{call}[after spike]<500ms"},
 		{

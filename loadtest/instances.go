@@ -62,9 +62,14 @@ func (w *testbed) programEnv(identity string) []string {
 	return append(env, w.pki.env(identity)...)
 }
 
-// startPrograms starts the programs in the order of --spawn.  Each is ready before the next one
+// startPrograms runs --setup, and starts the programs in the order of --spawn.  Each is ready before the next one
 // starts, which may depend on it.
 func (w *testbed) startPrograms(ctx context.Context) error {
+	if c := w.cfg; c.Setup != "" {
+		if err := execute(ctx, c.Setup, c.FaultTimeout, w.programEnv(c.setupIdentity)...); err != nil {
+			return fmt.Errorf("--setup: %w", err)
+		}
+	}
 	for _, p := range w.cfg.programs {
 		for i := range p.copies {
 			c := &programCopy{program: p, number: i + 1, name: p.copyName(i + 1)}

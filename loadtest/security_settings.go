@@ -15,7 +15,21 @@ const (
 	nodeIdentity = testerIdentity + "-node"
 	// defaultLoadIdentity is that of the script, or of the generator's calls.
 	defaultLoadIdentity = "load"
+	// setupName stands for the command of --setup in --identity, and is its default identity.
+	setupName = "setup"
 )
+
+// checkSetup refuses a --setup that would not run.  It needs the programs of --spawn.
+func (c *Config) checkSetup() error {
+	switch {
+	case c.Setup == "":
+	case c.Spawn == "" || (c.spawn != nil && c.hasTestServers()):
+		return errors.New("--setup prepares the nodes of --spawn for your own programs or script: leave it out")
+	case slices.ContainsFunc(c.programs, func(p *program) bool { return p.name == setupName }):
+		return errors.New("with --setup, the name setup stands for that command: give the program another name")
+	}
+	return nil
+}
 
 // parseSecurity parses --secure, --acl-file and --identity.  It needs the programs of --spawn.
 func (c *Config) parseSecurity() error {
@@ -48,7 +62,10 @@ func (c *Config) parseIdentities() error {
 	var errs []error
 	var ofPrograms []string
 	for _, text := range c.Identities {
-		switch {
+		name, identity, _ := strings.Cut(text, "=")
+		switch identity = strings.TrimSpace(identity); {
+		case c.Setup != "" && strings.TrimSpace(name) == setupName && identity != "" && c.setupIdentity == "":
+			c.setupIdentity = identity
 		case strings.Contains(text, "="):
 			ofPrograms = append(ofPrograms, text)
 		case strings.TrimSpace(text) == "":
@@ -61,6 +78,9 @@ func (c *Config) parseIdentities() error {
 	}
 	errs = append(errs, c.assign("--identity", "IDENTITY", ofPrograms, func(p *program) *string { return &p.identity }))
 	c.loadIdentity = cmp.Or(c.loadIdentity, defaultLoadIdentity)
+	if c.Setup != "" {
+		c.setupIdentity = cmp.Or(c.setupIdentity, setupName)
+	}
 	for _, p := range c.programs {
 		p.identity = cmp.Or(p.identity, p.name)
 	}
@@ -72,9 +92,12 @@ func (c *Config) parseIdentities() error {
 	return errors.Join(errs...)
 }
 
-// userIdentities returns the distinct identities of the load and the programs.
+// userIdentities returns the distinct identities of the load, the set-up and the programs.
 func (c *Config) userIdentities() []string {
 	identities := []string{c.loadIdentity}
+	if c.setupIdentity != "" {
+		identities = append(identities, c.setupIdentity)
+	}
 	for _, p := range c.programs {
 		identities = append(identities, p.identity)
 	}

@@ -27,6 +27,9 @@ func TestSecuritySettings(t *testing.T) {
 	for scenario, want := range map[string]string{
 		programs + "secure: true":                             "identities bank load shop",
 		programs + valid + "identity: [joe, shop=joe]":        "identities bank joe",
+		programs + valid + "setup: x":                         "identities bank load setup shop",
+		programs + valid + "setup: x\nidentity: setup=ann":    "identities ann bank load shop",
+		"target: PYRONAME:bank\nsetup: x":                     "--setup prepares the nodes of --spawn",
 		programs + "identity: joe":                            "add --secure",
 		programs + valid + "identity: [joe, ann]":             "twice for the load",
 		programs + valid + "identity: [bank=joe, bank=ann]":   "twice for bank",

@@ -35,6 +35,7 @@ type Settings struct {
 	Next         []string      `yaml:"next"`
 	Ready        []string      `yaml:"ready"`
 	ReadyTimeout time.Duration `yaml:"ready-timeout"` // time that a program gets at each start; 0 means a minute
+	Setup        string        `yaml:"setup"`
 	Secure       bool          `yaml:"secure"`
 	ACLFile      string        `yaml:"acl-file"` // implies Secure
 	Identities   []string      `yaml:"identity"`
@@ -142,7 +143,7 @@ func ParseRate(text string, duration time.Duration) ([]traffic.Step, error) {
 // Call into the value that is sent.  The error joins ([errors.Join]) all problems, one line each.
 func (s Settings) Config(value func(string) any) (*Config, error) {
 	c := &Config{Settings: s, hasDefaultCallers: s.Callers == 0}
-	err := errors.Join(s.checkNumbers(), c.parseTarget(value), c.parseSecurity(), c.parseLoad(), c.parseFaults(), c.parseChecks(),
+	err := errors.Join(s.checkNumbers(), c.parseTarget(value), c.checkSetup(), c.parseSecurity(), c.parseLoad(), c.parseFaults(), c.parseChecks(),
 		c.checkReplicated(), c.checkClients(), c.checkPublish(), c.checkScript())
 	if err != nil {
 		return nil, err

@@ -26,13 +26,14 @@ const cleanUpTimeout = 15 * time.Second
 // execute runs a shell command in its own process group, and kills the group after timeout.  If ctx
 // ends first, the group gets SIGTERM, so that it can clean up.  What the command starts in the background
 // belongs to the user's deployment, and keeps running.
-func execute(ctx context.Context, command string, timeout time.Duration) error {
+func execute(ctx context.Context, command string, timeout time.Duration, env ...string) error {
 	timedOut := fmt.Errorf("timed out after %v (--fault-timeout)", timeout)
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, timedOut)
 	defer cancel()
 	// The separate process group shields the command from Ctrl-C, which would otherwise kill a
 	// command that undoes a fault.
 	cmd := spawn.Shell(ctx, command)
+	cmd.Env = append(os.Environ(), env...)
 	cmd.WaitDelay = cleanUpTimeout
 	var cleanUpUntil time.Time // zero unless the command was interrupted
 	cmd.Cancel = func() error {

@@ -55,8 +55,20 @@ func TestReportOfSpikes(t *testing.T) {
 	if err := rep.WriteText(&text); err != nil || !strings.Contains(strings.Join(strings.Fields(text.String()), " "), "spike@10s+4s 100/s 10.00 s") {
 		t.Errorf("got %v, and\n%s", err, &text)
 	}
-	if err := rep.WriteHTML(&page); err != nil || !strings.Contains(page.String(), `{"at":10,"healed":14,"label":"spike"}`) {
+	if err := rep.WriteHTML(&page); err != nil || !strings.Contains(page.String(), `{"at":10,"healed":14,"label":"spike",`) {
 		t.Errorf("got %v, or the plots have no band for the spike", err)
+	}
+}
+
+func TestUnrecoveredSpikeIsWorse(t *testing.T) {
+	t.Parallel()
+	s := shedSpike()
+	s.slo = "errors[after spike]=0"
+	healthy := s.report(t)
+	s.troubles = []trouble{{from: 12, to: 28.7, delay: 600 * time.Millisecond}}
+	found, err := report.Compare(healthy, s.report(t))
+	if err != nil || !slices.ContainsFunc(found, func(d report.Difference) bool { return d.Figure == "failed-runs" && d.Verdict == report.Worse }) {
+		t.Errorf("got %v and %+v", err, found)
 	}
 }
 

@@ -198,9 +198,10 @@ func (f *runFlags) addShared(flags *pflag.FlagSet) {
 	flags.StringArrayVar(&f.Next, "next", nil, "`NAME=COMMAND`: the shell command of a program's next version, which a rollout fault deploys; may be repeated")
 	flags.StringArrayVar(&f.Ready, "ready", nil, "`NAME=URL`: an http, https or tcp URL that responds once the program is ready, for programs whose readiness the nodes cannot see; may be repeated")
 	flags.DurationVar(&f.ReadyTimeout, "ready-timeout", 0, "how long to wait for a spawned program to become ready, each time it starts (default 1m)")
+	flags.StringVar(&f.Setup, "setup", "", "shell `command` that prepares the spawned nodes before the programs start, for example by creating a topic.  It gets the programs' variables, the identity setup, and --fault-timeout")
 	flags.BoolVar(&f.Secure, "secure", false, "use mTLS between everything that --spawn starts, the script and the load generator, with the certificates of a temporary CA")
 	flags.StringVar(&f.ACLFile, "acl-file", "", "`file` with ACL rules for the spawned cluster; implies --secure")
-	flags.StringArrayVar(&f.Identities, "identity", nil, "`[NAME=]IDENTITY`: the name in the certificate of the program NAME (default: NAME), or without NAME= that of the script or --call (default: load); may be repeated")
+	flags.StringArrayVar(&f.Identities, "identity", nil, "`[NAME=]IDENTITY`: the name in the certificate of the program NAME or of setup (default: NAME), or without NAME= that of the script or --call (default: load); may be repeated")
 	flags.BoolVar(&f.Replicated, "replicated", false, "TARGET is the test counter that \"loadtest serve --replicated\" serves, which records the calls in its state")
 	flags.Var(&singleValue{text: &f.Work, remedy: "write a mix as one value, such as add=3,echo:1KiB=1"}, "work",
 		"`workload`: add, echo:SIZE, oneway, read, publish[:SIZE], lookup, register, or a mix")

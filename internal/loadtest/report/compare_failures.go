@@ -26,11 +26,11 @@ func withFailedRuns(found []Difference, a, b []*Report) []Difference {
 	return append(found, failed)
 }
 
-// countFailed counts the runs that have failed by a problem of their own.  The other causes, such as the SLO,
-// follow from the figures, whose comparison allows for noise.
+// countFailed counts the runs that have failed by a problem of their own, or by a spike.  The other causes, such as
+// the SLO, follow from the figures, whose comparison allows for noise.
 func countFailed(runs []*Report) (failed float64) {
 	for _, r := range runs {
-		if r.CutShort || slices.Contains(r.causesOfFailure(), byProblem) {
+		if causes := r.causesOfFailure(); r.CutShort || slices.Contains(causes, byProblem) || slices.Contains(causes, bySpike) {
 			failed++
 		}
 	}

@@ -70,6 +70,9 @@ func (r *Report) plotsOfShare(share float64) (plots, error) {
 		m := faultMark{At: f.At, Label: faultLabel(f), Steps: f.Replacements}
 		if f.RecoveryMS != nil {
 			m.Recovery = &recoveryMark{To: f.At + *f.RecoveryMS/1e3, Text: f.recoveryCell()}
+			if f.isRolling() { // its time is that of the worst step, and does not begin with the fault
+				m.Recovery.To = f.At
+			}
 		}
 		if isUnrecovered(f) {
 			m.Recovery.To, m.Recovery.Failed = r.Total.To, true

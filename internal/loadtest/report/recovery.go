@@ -32,9 +32,9 @@ const notRecovered = -1.0
 //     too, so it must begin with the fault, or within a second of another degradation that belongs to it.
 //
 // An open loop counts latency from when a call was due, so service is degraded until the backlog is gone.
-// Service has recovered only if a call was answered normally after the last degradation.  The workloads of
-// a mix are also measured one by one, and the longest time counts.  For a rollout or rollback, the time is
-// that of its longest degradation.
+// Service has recovered only if a call was answered normally after the last degradation, and from a spike
+// only if the load then went on for a second.  The workloads of a mix are also measured one by one, and the longest
+// time counts.  For a rollout or rollback, the time is that of its longest degradation.
 func (r *Report) MeasureRecovery() { r.measureRecovery(false) }
 
 func (r *Report) measureRecovery(isPartOfMix bool) {
@@ -149,7 +149,11 @@ func (r *Report) recovery(f Fault, degraded []degradation, normal normalService)
 			linkedUntil = max(linkedUntil, r.stableAt(end))
 		}
 	}
-	lastedToTheEnd := end >= min(r.Total.To, r.Load.DurationS) || math.IsInf(answered, 1)
+	lastChance := min(r.Total.To, r.Load.DurationS)
+	if f.isSpike() { // the load goes on for long enough, so a few lucky calls at its end need not decide
+		lastChance -= stableSeconds
+	}
+	lastedToTheEnd := end >= lastChance || math.IsInf(answered, 1)
 	if end > f.At && lastedToTheEnd {
 		return notRecovered
 	}

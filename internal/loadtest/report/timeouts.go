@@ -10,6 +10,9 @@ import (
 // libraries have no common base, but names such as ReadTimeout.
 var timeoutText = regexp.MustCompile(`(?i)timed ?out|timeout|deadline ?exceeded|: cut off$|: hung$`)
 
+// vagueKind matches the exceptions of the Python package that only their messages tell from a timeout.
+var vagueKind = regexp.MustCompile(`OutcomeUnknown|NotExecuted`)
+
 // minWait is the least that a call must have waited to count as timed out by the name of its error.  A service
 // may raise a TimeoutError at once, which must not improve its latency.
 const minWait = 10 * time.Millisecond
@@ -27,11 +30,12 @@ func (r *Report) omitsTimeouts() bool {
 	if r.Load.TimeoutS > 0 {
 		return false
 	}
+	hasVagueKind := false
 	for kind, n := range r.Total.Errors {
+		hasVagueKind = hasVagueKind || (n > 0 && vagueKind.MatchString(kind))
 		if n > 0 && timeoutText.MatchString(kind) {
 			return true
 		}
 	}
-	// Some kinds do not tell, such as those of a Python client.
-	return slices.ContainsFunc(r.Messages, func(m Message) bool { return timeoutText.MatchString(m.Text) })
+	return hasVagueKind && slices.ContainsFunc(r.Messages, func(m Message) bool { return timeoutText.MatchString(m.Text) })
 }
