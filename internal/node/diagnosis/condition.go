@@ -211,3 +211,8 @@ func problemOf(c naming.Condition) Problem {
 		Cause: c.Cause, Outage: IsOutage(c),
 	}
 }
+
+// IsDown reports whether a condition says that a service has no server to take a call.
+func IsDown(c naming.Condition) bool {
+	return c.Kind == GroupDown || c.Kind == GroupExpired || c.Kind == ReplicasDown || c.Kind == ReplicatedDown
+}

@@ -16,8 +16,8 @@ func groupDown(name string) naming.Condition {
 	return naming.Condition{Kind: diagnosis.GroupDown, Object: name, What: "No healthy member in " + name, Do: diagnosis.GroupDownAdvice(name)}
 }
 
-// conditionsIn returns the conditions of the round, with GroupDown brought up to date with a later state
-// of the registry.  A service that has just lost its group has that condition until the next round
+// conditionsIn returns the conditions of the round, with its outages brought up to date with a later state
+// of the registry.  A service that has just lost its group has GroupDown until the next round
 // finds the precise one.
 func (r *round) conditionsIn(v *fsm.View) []naming.Condition {
 	if !r.leads || v.Revision() == r.revision {
@@ -33,11 +33,13 @@ func (r *round) conditionsIn(v *fsm.View) []naming.Condition {
 		return !hasGroup && (expired[name] || isPython || diagnosis.IsGoObject(v, name))
 	}
 	all := slices.DeleteFunc(slices.Clone(r.conditions), func(c naming.Condition) bool {
-		if c.Kind != diagnosis.GroupDown || c.Object == "" {
+		// A healthy member of a replicated Python object may still have to load the state.
+		if !diagnosis.IsDown(c) || c.Kind == diagnosis.ReplicatedDown || c.Object == "" {
 			return false
 		}
 		g, hasGroup := v.Group(c.Object)
-		return slices.ContainsFunc(g.Members, fsm.Member.IsHealthy) || (!hasGroup && !isAbandoned(c.Object))
+		hasShutDown := c.Kind == diagnosis.GroupDown && !hasGroup && !isAbandoned(c.Object)
+		return slices.ContainsFunc(g.Members, fsm.Member.IsHealthy) || hasShutDown
 	})
 
 	down := downServices(all)
@@ -51,13 +53,10 @@ func (r *round) conditionsIn(v *fsm.View) []naming.Condition {
 	return all
 }
 
-// downKinds are the conditions of a service that has no server to take a call.
-var downKinds = []string{diagnosis.GroupDown, diagnosis.GroupExpired, diagnosis.ReplicasDown, diagnosis.ReplicatedDown}
-
 func downServices(conditions []naming.Condition) map[string]bool {
 	down := map[string]bool{}
 	for _, c := range conditions {
-		if slices.Contains(downKinds, c.Kind) {
+		if diagnosis.IsDown(c) {
 			down[c.Object] = true
 		}
 	}
@@ -67,8 +66,17 @@ func downServices(conditions []naming.Condition) map[string]bool {
 // reportOutageAfter is reportAfter for an outage of a service.  The grace period is for a service or a
 // leader that starts, so it does not apply to a service that is known to be down.
 func (c *checker) reportOutageAfter(grace time.Duration, condition naming.Condition) {
-	if c.wasDown[condition.Object] {
+	if c.wasDown[condition.Object] || hasLostItsGroup(c.node.LocalView(), condition.Object) {
 		grace = 0
 	}
 	c.reportAfter(grace, 0, condition)
+}
+
+// hasLostItsGroup reports whether the last member of a service has left.  The registry tells that to a new leader too.
+func hasLostItsGroup(v *fsm.View, name string) bool {
+	if _, hasGroup := v.Group(name); hasGroup {
+		return false
+	}
+	changes, _ := v.Since(v.Oldest()) // it fails only if there is no history yet
+	return slices.ContainsFunc(changes, func(c fsm.Change) bool { return c.Kind == fsm.ChangeMemberLeft && c.Name == name })
 }

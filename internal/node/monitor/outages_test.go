@@ -67,8 +67,16 @@ func TestOutageHasNoGaps(t *testing.T) {
 					}
 				}
 
+				successor := n.run() // a new leader has no earlier round
+				time.Sleep(period + period/10)
+				if n.hasOutage(successor) != tc.want {
+					t.Errorf("a new leader: got %+v, want an outage: %v", successor.Local(), tc.want)
+				}
+
 				n.do(join)
-				time.Sleep(period)
+				if n.opts.Replicated != nil {
+					time.Sleep(period)
+				}
 				if n.hasOutage(m) {
 					t.Errorf("got %+v after the server is back", m.Local())
 				}

@@ -36,7 +36,7 @@ func (r *refusals) deniedPublicationsLocked(node string) (all []naming.Condition
 			what += fmt.Sprintf(", because %q may not publish to %q", p.client, p.topic)
 		}
 		all = append(all, naming.Condition{
-			Kind: diagnosis.PublicationsDenied, Object: allNames, Warning: true, What: what,
+			Kind: diagnosis.PublicationsDenied, Object: allNames, Topic: allNames, Warning: true, What: what,
 			Do: `Grant the permission "publish", or stop the client.  After a change of the ACL, roll that back.  "pyro-cluster acl list" shows the rules`,
 		})
 	}
