@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -306,7 +305,7 @@ func newNSHolder(e *env.Env) *cobra.Command {
 				if !held {
 					return env.Fail(env.ExitNotFound, fmt.Errorf("nobody holds %s", args[0]), `see "pyro-cluster ns locks"`)
 				}
-				return e.Print(cmd.OutOrStdout(), lockRowOf(l), func(w io.Writer) { fmt.Fprintln(w, env.Printable(cmp.Or(l.Value, l.Process))) })
+				return e.Print(cmd.OutOrStdout(), lockRowOf(l), func(w io.Writer) { fmt.Fprintln(w, env.Printable(l.Value)) })
 			})
 		},
 	}

@@ -24,7 +24,8 @@ const (
 
 // episode is the time for which the nodes reported one problem or note.
 type episode struct {
-	// Condition is the first report, since a later one may only describe how the problem fades.
+	// Condition is the first report, since a later one may only describe how the problem fades.  Only
+	// GroupDown gives way to a more precise one.
 	naming.Condition
 	Level       string // the worst level reported: bad, warn or note
 	Began, Last time.Time
@@ -53,7 +54,8 @@ func (e *episode) isAbout(c naming.Condition) bool {
 // isOutageOf reports whether the episode is an outage of the service that c finds to be out too.  The
 // conditions of one outage follow each other, as when the leases of dead servers expire.
 func (e *episode) isOutageOf(c naming.Condition) bool {
-	return e.Level == "bad" && diagnosis.IsOutage(c) && c.Object != "" && e.Object == c.Object
+	lacksServers := func(c naming.Condition) bool { return diagnosis.IsDown(c) || c.Kind == diagnosis.GroupMissing }
+	return e.Level == "bad" && lacksServers(e.Condition) && lacksServers(c) && c.Object != "" && e.Object == c.Object
 }
 
 // episodes is the history of the problems.  Each node keeps its own, so it outlasts the leader.
@@ -116,6 +118,9 @@ func (h *episodes) recordLocked(f finding, at time.Time) {
 	e := h.list[i]
 	if !slices.Contains(e.kinds, f.Kind) {
 		e.kinds = append(e.kinds, f.Kind)
+		if e.Kind == diagnosis.GroupDown && !f.isSymptom {
+			e.Condition = f.Condition // it says more
+		}
 	}
 	e.Last, e.reporter = at, f.Node
 	e.Lasts, e.Unconfirmed = true, false

@@ -113,11 +113,11 @@ func TestOutageIsOneEpisode(t *testing.T) {
 		expired := naming.Condition{Kind: "group_expired", Object: "bank", What: "All servers of bank have died"}
 		h.report(10*time.Second, down)
 		h.report(10*time.Second, expired)
-		h.want(t, "00:00:02 No healthy member in bank. Outage, for 19 s so far.")
+		h.want(t, "00:00:02 All servers of bank have died. Outage, for 19 s so far.")
 
 		h.report(10 * time.Second) // as while a new leader begins its checks
 		h.report(10*time.Second, expired)
 		h.report(10 * time.Second)
-		h.want(t, "00:00:02 No healthy member in bank. Outage, ended at 00:00:40 after 38 s.")
+		h.want(t, "00:00:02 All servers of bank have died. Outage, ended at 00:00:40 after 38 s.")
 	})
 }

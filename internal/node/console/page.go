@@ -76,7 +76,7 @@ type Event struct {
 // Events is the node's event broker.
 type Events interface {
 	Topics(ctx context.Context) ([]Topic, error)
-	// Latest returns the last n events of a durable topic.
+	// Latest returns the last n events of a durable topic, the newest first, or fewer if they are large.
 	Latest(ctx context.Context, topic string, n int) ([]Event, error)
 	// Listen calls subscribed, and then heard with each event of a topic.  It returns when ctx ends, and
 	// when it has lost events.

@@ -3,11 +3,8 @@ package webui
 import (
 	"context"
 	"encoding/json"
-	"errors"
-	"iter"
 	"log/slog"
 	"net"
-	"slices"
 	"sync"
 
 	"github.com/pyro-cluster/pyro-cluster/acl"
@@ -92,6 +89,9 @@ func (e *events) Topics(ctx context.Context) ([]console.Topic, error) {
 	return topics, err
 }
 
+// maxLatestBytes bounds the messages that each refresh of a page decodes.
+const maxLatestBytes = 512 << 10
+
 // Latest implements console.Events.
 func (e *events) Latest(ctx context.Context, topic string, n int) ([]console.Event, error) {
 	c, err := e.client(ctx)
@@ -103,25 +103,17 @@ func (e *events) Latest(ctx context.Context, topic string, n int) ([]console.Eve
 	if err != nil {
 		return nil, err
 	}
-	from := status.First
-	if last := status.Last + 1; last-from > uint64(n) {
-		from = last - uint64(n)
-	}
-	list, err := e.newestFirst(c.Replay(ctx, topic, from), n)
-	if _, isDropped := errors.AsType[*pyroevents.DroppedError](err); isDropped {
-		return e.newestFirst(c.Replay(ctx, topic, 1), n) // retention has moved on since the status
-	}
-	return list, err
-}
-
-// newestFirst returns the last n events of a replay, in reverse order.
-func (e *events) newestFirst(replay iter.Seq2[pyroevents.Event, error], n int) (list []console.Event, err error) {
-	for event, err := range replay {
-		if err != nil {
-			return list, err
+	var list []console.Event
+	for number, size := status.Last, 0; number >= max(status.First, 1) && len(list) < n && size < maxLatestBytes; number-- {
+		event, err := c.ReadOne(ctx, topic, number)
+		if err != nil && len(list) == 0 {
+			return nil, err
 		}
-		list = slices.Insert(list, 0, e.toConsole(&event))
-		list = list[:min(len(list), n)]
+		if err != nil || event.Number != number { // time has run out, or retention has moved on
+			break
+		}
+		shown, wholeSize := e.toConsole(&event)
+		list, size = append(list, shown), size+wholeSize
 	}
 	return list, nil
 }
@@ -146,20 +138,23 @@ func (e *events) Listen(ctx context.Context, topic string, subscribed func(), he
 		if err != nil {
 			return err
 		}
-		heard(e.toConsole(&event))
+		shown, _ := e.toConsole(&event)
+		heard(shown)
 	}
 	return nil
 }
 
-func (e *events) toConsole(event *pyroevents.Event) console.Event {
-	x := console.Event{Number: event.Number, Time: event.Time, Topic: event.Topic, Key: event.Key}
+// toConsole returns an event for display, and the length of its whole text.
+func (e *events) toConsole(event *pyroevents.Event) (x console.Event, size int) {
+	x = console.Event{Number: event.Number, Time: event.Time, Topic: event.Topic, Key: event.Key}
 	message, err := event.Message()
 	if err != nil {
 		x.Text = err.Error()
-		return x
+		return x, 0
 	}
-	x.Text = textOf(message, e.value)
-	return x
+	whole := wholeTextOf(message, e.value)
+	x.Text = textOf(whole, e.value)
+	return x, len(whole)
 }
 
 // pipeListener is a net.Listener for in-process connections.

@@ -136,6 +136,14 @@ func TestEvents(t *testing.T) {
 	if err != nil || len(latest) != 2 || latest[0].Number != 5 || latest[0].Text != `{"piece":4}` {
 		t.Errorf("latest: got %+v, %v", latest, err)
 	}
+	for range 8 {
+		if err := c.Publish(t.Context(), "orders", strings.Repeat("x", 100_000)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if latest, err = e.Latest(t.Context(), "orders", 30); err != nil || len(latest) != 6 || latest[0].Number != 13 {
+		t.Errorf("latest of large events: got %d, %v", len(latest), err)
+	}
 	listening, stop := context.WithCancel(t.Context())
 	heard, ended := make(chan console.Event, 1), make(chan error, 1)
 	go func() {

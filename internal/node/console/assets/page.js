@@ -42,7 +42,13 @@ async function refresh(address) {
 // refreshHeader keeps the status up to date on a page that must not change, such as a form.  Everybody may read the first page.
 async function refreshHeader() {
   const page = await load("/");
-  if (page) for (const id of ["health", "lost"]) become(document.getElementById(id), page.getElementById(id));
+  if (!page) return;
+  for (const id of ["health", "lost"]) become(document.getElementById(id), page.getElementById(id));
+  const signIn = page.querySelector("#person a");
+  if (signIn && document.querySelector("#person form")) { // the session has ended
+    signIn.setAttribute("href", "/sign-in?next=" + encodeURIComponent(location.pathname + location.search));
+    document.getElementById("person").replaceChildren(signIn);
+  }
 }
 
 // lose says that the node does not answer, and where to look instead.
