@@ -29,7 +29,8 @@ chromium:
 
 ##@ Slower tests: the stages of .ci/run and of "make before-release"
 
-STAGES = test-race test-long test-faults test-power test-stopping test-multiplex test-gray test-events test-security test-liveness test-proxy test-stalls released-guides test-old-data test-million \
+STAGES = test-conformance test-simulation test-race \
+  test-long test-faults test-power test-stopping test-multiplex test-gray test-events test-security test-liveness test-proxy test-stalls released-guides test-old-data test-million \
   test-modes test-slow-path test-pythons test-applications test-postgres test-examples test-suites test-java test-page \
   test-localhost6 test-machines test-tools test-install test-deb lint-workflows cross test-macos test-windows
 
@@ -41,13 +42,10 @@ before-release: ## all that .ci/run leaves out, one stage after the other (STAGE
 test-extras: quick-setup ## the quick Go tests of the load tester, the agents, the examples, the code generator and the status under faults
 	scripts/in-memory.sh env $(GO) test -short $(TESTFLAGS) -p 4 $$(go list ./... | grep -xF "$$(go list $(EXTRAS))")
 
-.PHONY: test-race race-core
+.PHONY: test-race
 test-race: cc venv ## the Go tests of "make test test-extras" and the quick end-to-end suites, with the race detector
 	$(RACE) scripts/in-memory.sh go test -short $(RACEFLAGS) -p 4 \
 	  $$(go list ./... | grep -vxF "$$(go list $(FAULTS) $(UNRACED) ./internal/e2e/releases ./internal/e2e/simulation)")
-# This leaves out the tools, the examples, what mostly computes, and the three slowest packages.  The suite of agents in FAULTS has the race detector.
-race-core: UNRACED += ./cmd/... ./internal/cli/... ./loadtest/... ./examples/... ./agents/... ./fsm ./core/python/... ./internal/node/monitor/truth ./cluster ./failover ./internal/node/conductor
-race-core: test-race
 
 # What these test needs Linux, or a Python installation as Unix has it.
 UNIX_ONLY = /internal/e2e/(agents|chaos|interop|pyro5examples|releases)$$
