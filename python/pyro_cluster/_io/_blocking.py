@@ -174,6 +174,8 @@ class _Stream:
             raise TimeoutError("timed out") from None
         finally:
             self._waiting = False
+            if self._closed:
+                self._release()
 
     def send_nowait(self, data: bytes) -> None:
         self.socket.sendall(data)
@@ -198,6 +200,8 @@ class _Stream:
             raise ConnectionResetError("the connection was closed")
         finally:
             self._waiting = False
+            if self._closed:
+                self._release()
 
     def is_quiet(self) -> bool:
         return not self._closed and self.socket.fileno() >= 0 and not self._poll(0)
@@ -212,10 +216,13 @@ class _Stream:
         self._closed = True
         with contextlib.suppress(OSError):
             self.socket.shutdown(socket.SHUT_RDWR)
-        # A thread that waits wakes up and calls close() itself. Until then its descriptor must not be reused.
+        # A thread that waits wakes up and releases the descriptor. Until then that must not be reused.
         if not self._waiting:
-            self._registry.discard(self)
-            self.socket.close()
+            self._release()
+
+    def _release(self) -> None:
+        self._registry.discard(self)
+        self.socket.close()
 
 
 class _Event:

@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import dataclasses
 import enum
+import gc
 import http.client
 import os
 import signal
@@ -295,6 +296,7 @@ def test_two_servers_cannot_share_a_port(shared_cluster, monkeypatch):
         # Wine refuses the second server even with the option by which Windows would allow it.
         reuses = {call.kwargs["reuseaddr"] for call in create_socket.call_args_list if "bind" in call.kwargs}
         assert reuses == {sys.platform != "win32"}
+    gc.collect()  # Otherwise a later test would get that warning.
 
 
 @pytest.mark.faults
