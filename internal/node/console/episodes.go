@@ -109,7 +109,9 @@ func (h *episodes) recordLocked(f finding, at time.Time) {
 		return
 	}
 	if i < 0 {
-		i = slices.IndexFunc(h.list, func(e *episode) bool { return e.isAbout(f.Condition) && at.Sub(e.Last) < relapse })
+		i = slices.IndexFunc(h.list, func(e *episode) bool {
+			return (e.isAbout(f.Condition) || e.isOutageOf(f.Condition)) && at.Sub(e.Last) < relapse
+		})
 	}
 	if i < 0 {
 		i = len(h.list)

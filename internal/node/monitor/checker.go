@@ -68,6 +68,7 @@ func (c *checker) check(ctx context.Context, previous *round) *round {
 		c.checkMemberCertificates(v)
 		c.checkCrashes(v)
 		c.checkWorkers(v)
+		c.keepOutages(v)
 		c.checkOutcomes(v)
 		c.checkJobs(v)
 		c.blameFullDisk(v)

@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -23,15 +24,7 @@ func (r *round) conditionsIn(v *fsm.View) []naming.Condition {
 	if !r.leads || v.Revision() == r.revision {
 		return r.conditions
 	}
-	expired := map[string]bool{}
-	for g := range v.ExpiredGroups(time.Now().UnixNano()) {
-		expired[g.Name] = true
-	}
-	isAbandoned := func(name string) bool {
-		_, hasGroup := v.Group(name)
-		_, isPython := v.Topic(naming.ReplicatedPrefix + name)
-		return !hasGroup && (expired[name] || isPython || diagnosis.IsGoObject(v, name))
-	}
+	isAbandoned := abandonedIn(v)
 	all := slices.DeleteFunc(slices.Clone(r.conditions), func(c naming.Condition) bool {
 		// A healthy member of a replicated Python object may still have to load the state.
 		if !diagnosis.IsDown(c) || c.Kind == diagnosis.ReplicatedDown || c.Object == "" {
@@ -51,6 +44,30 @@ func (r *round) conditionsIn(v *fsm.View) []naming.Condition {
 		}
 	}
 	return all
+}
+
+// abandonedIn returns a test for the services that have no group, and were not shut down for good.
+func abandonedIn(v *fsm.View) func(name string) bool {
+	expired := map[string]bool{}
+	for g := range v.ExpiredGroups(time.Now().UnixNano()) {
+		expired[g.Name] = true
+	}
+	return func(name string) bool {
+		_, hasGroup := v.Group(name)
+		_, isPython := v.Topic(naming.ReplicatedPrefix + name)
+		return !hasGroup && (expired[name] || isPython || diagnosis.IsGoObject(v, name))
+	}
+}
+
+// keepOutages reports the services that have lost their groups, and whose precise conditions are still to come.
+// The conductor, for one, may need seconds to give up a frozen member whose lease has expired.
+func (c *checker) keepOutages(v *fsm.View) {
+	down, isAbandoned := downServices(c.found), abandonedIn(v)
+	for _, name := range slices.Sorted(maps.Keys(c.wasDown)) {
+		if !down[name] && isAbandoned(name) && hasLostItsGroup(v, name) {
+			c.report(groupDown(name))
+		}
+	}
 }
 
 func downServices(conditions []naming.Condition) map[string]bool {

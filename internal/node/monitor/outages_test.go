@@ -34,18 +34,30 @@ func TestOutageHasNoGaps(t *testing.T) {
 			return conductor.Stats{Objects: []conductor.Status{o}}
 		}
 	}
+	slowConductor := func(n *fakeNode) {
+		pythonObject(n)
+		prompt, lagsUntil := n.opts.Replicated, time.Now().Add(9*period)
+		atFirst := prompt()
+		n.opts.Replicated = func() conductor.Stats {
+			if time.Now().Before(lagsUntil) {
+				return atFirst
+			}
+			return prompt()
+		}
+	}
 	goObject := func(n *fakeNode) { n.goObject("replica.bank") }
 	for name, tc := range map[string]struct {
 		setUp func(*fakeNode)
 		end   fsm.Kind
 		want  bool
 	}{
-		"a group expires":              {func(*fakeNode) {}, fsm.KindExpireLeases, true},
-		"a group is shut down":         {func(*fakeNode) {}, fsm.KindEndLeases, false},
-		"a Python object expires":      {pythonObject, fsm.KindExpireLeases, true},
-		"a Python object is shut down": {pythonObject, fsm.KindEndLeases, true},
-		"a Go object expires":          {goObject, fsm.KindExpireLeases, true},
-		"a Go object is shut down":     {goObject, fsm.KindEndLeases, true},
+		"a group expires":                {func(*fakeNode) {}, fsm.KindExpireLeases, true},
+		"a group is shut down":           {func(*fakeNode) {}, fsm.KindEndLeases, false},
+		"a Python object expires":        {pythonObject, fsm.KindExpireLeases, true},
+		"a Python object is shut down":   {pythonObject, fsm.KindEndLeases, true},
+		"a frozen Python object expires": {slowConductor, fsm.KindExpireLeases, true},
+		"a Go object expires":            {goObject, fsm.KindExpireLeases, true},
+		"a Go object is shut down":       {goObject, fsm.KindEndLeases, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
