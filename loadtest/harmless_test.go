@@ -203,6 +203,12 @@ func runsWithSpikes(rate float64) []stagedRun {
 			name: "slow but for the last few calls", spikes: high, queue: sheds, slo: "errors[after spike]=0",
 			troubles: []trouble{{from: 12, to: 28.7, delay: 600 * time.Millisecond}},
 		},
+		{
+			name: "a stray error long after a spike", spikes: high, queue: sheds, slo: "errors[after spike]<=100%", passes: true,
+			troubles: []trouble{{from: 29.3, to: 29.3 + 1/rate, failEvery: 1}},
+			// In these runs it is in the last interval, or before the last answers of the slow task.
+			isUnclear: func(s stagedRun) bool { return s.lead > 0 || s.slowTask > 0 },
+		},
 		{name: "a shed spike without a limit on it", spikes: high, queue: sheds, slo: "p50{call}[before]<1s", passes: true},
 		{name: "slow in the phase after a spike", spikes: high, queue: sheds, troubles: staysSlow, slo: "p50{call}[after spike]<500ms"},
 		{

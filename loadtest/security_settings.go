@@ -25,10 +25,14 @@ func (c *Config) checkSetup() error {
 	case c.Setup == "":
 	case c.Spawn == "" || (c.spawn != nil && c.hasTestServers()):
 		return errors.New("--setup prepares the nodes of --spawn for your own programs or script: leave it out")
-	case slices.ContainsFunc(c.programs, func(p *program) bool { return p.name == setupName }):
+	case c.hasProgram(setupName):
 		return errors.New("with --setup, the name setup stands for that command: give the program another name")
 	}
 	return nil
+}
+
+func (c *Config) hasProgram(name string) bool {
+	return slices.ContainsFunc(c.programs, func(p *program) bool { return p.name == name })
 }
 
 // parseSecurity parses --secure, --acl-file and --identity.  It needs the programs of --spawn.
@@ -64,7 +68,10 @@ func (c *Config) parseIdentities() error {
 	for _, text := range c.Identities {
 		name, identity, _ := strings.Cut(text, "=")
 		switch identity = strings.TrimSpace(identity); {
-		case c.Setup != "" && strings.TrimSpace(name) == setupName && identity != "" && c.setupIdentity == "":
+		case strings.TrimSpace(name) == setupName && identity != "" && !c.hasProgram(setupName):
+			if c.Setup == "" || c.setupIdentity != "" {
+				errs = append(errs, fmt.Errorf("--identity %q is for the command of --setup: give each of them once", text))
+			}
 			c.setupIdentity = identity
 		case strings.Contains(text, "="):
 			ofPrograms = append(ofPrograms, text)

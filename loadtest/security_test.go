@@ -30,6 +30,7 @@ func TestSecuritySettings(t *testing.T) {
 		programs + valid + "setup: x":                         "identities bank load setup shop",
 		programs + valid + "setup: x\nidentity: setup=ann":    "identities ann bank load shop",
 		"target: PYRONAME:bank\nsetup: x":                     "--setup prepares the nodes of --spawn",
+		programs + valid + "identity: setup=ann":              "for the command of --setup",
 		programs + "identity: joe":                            "add --secure",
 		programs + valid + "identity: [joe, ann]":             "twice for the load",
 		programs + valid + "identity: [bank=joe, bank=ann]":   "twice for bank",

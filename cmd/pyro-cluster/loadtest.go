@@ -198,7 +198,8 @@ func (f *runFlags) addShared(flags *pflag.FlagSet) {
 	flags.StringArrayVar(&f.Next, "next", nil, "`NAME=COMMAND`: the shell command of a program's next version, which a rollout fault deploys; may be repeated")
 	flags.StringArrayVar(&f.Ready, "ready", nil, "`NAME=URL`: an http, https or tcp URL that responds once the program is ready, for programs whose readiness the nodes cannot see; may be repeated")
 	flags.DurationVar(&f.ReadyTimeout, "ready-timeout", 0, "how long to wait for a spawned program to become ready, each time it starts (default 1m)")
-	flags.StringVar(&f.Setup, "setup", "", "shell `command` that prepares the spawned nodes before the programs start, for example by creating a topic.  It gets the programs' variables, the identity setup, and --fault-timeout")
+	flags.Var(&singleValue{text: &f.Setup, remedy: "join the commands with &&"}, "setup",
+		"shell `command` that prepares the spawned nodes before the programs start, for example by creating a topic.  It gets the programs' variables, the identity setup, and --fault-timeout")
 	flags.BoolVar(&f.Secure, "secure", false, "use mTLS between everything that --spawn starts, the script and the load generator, with the certificates of a temporary CA")
 	flags.StringVar(&f.ACLFile, "acl-file", "", "`file` with ACL rules for the spawned cluster; implies --secure")
 	flags.StringArrayVar(&f.Identities, "identity", nil, "`[NAME=]IDENTITY`: the name in the certificate of the program NAME or of setup (default: NAME), or without NAME= that of the script or --call (default: load); may be repeated")

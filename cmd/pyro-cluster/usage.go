@@ -44,7 +44,7 @@ var flagSections = map[string][]section{
 func loadtestSections(own section) []section {
 	return []section{
 		{"Basics", []string{"rate", "duration", "callers", "slo", "scenario"}},
-		{"Processes to start", []string{"spawn", "command", "next", "ready", "ready-timeout", "logs"}},
+		{"Processes to start", []string{"spawn", "command", "next", "ready", "ready-timeout", "setup", "secure", "acl-file", "identity", "logs"}},
 		{"Faults", []string{"fault", "spike", "settle", "fault-exec", "fault-timeout", "dry-run"}},
 		{"Reports", []string{"html", "json", "junit", "name", "interval"}},
 		{"Load generator", []string{"warmup", "drain", "seed", "python", "processes", "no-pin"}},

@@ -115,6 +115,7 @@ func (r *Report) recovery(f Fault, degraded []degradation, normal normalService)
 	longWait := max(stableSeconds, normal.gapLimit/1e3)
 	start, end := f.At, f.At
 	var longest float64
+	var isStray bool // the last degradation is a short one after a second of normal service
 	linkedUntil := min(injected+normal.onset(f.At), next)
 	// A rare task is degraded until its next normal answer, however long it does not run.
 	answered := min(r.nextNormalAnswer(f.At, degraded), next)
@@ -143,6 +144,7 @@ func (r *Report) recovery(f Fault, degraded []degradation, normal normalService)
 			if followsNormalService && hasHadNoEffect && r.isHitOfOther(f, d, normal) {
 				start = max(start, d.began)
 			}
+			isStray = d.evidence != lasting && d.began >= end+stableSeconds
 			end = d.ended
 			longest = max(longest, end-start)
 			answered = r.nextNormalAnswer(end, degraded)
@@ -150,7 +152,7 @@ func (r *Report) recovery(f Fault, degraded []degradation, normal normalService)
 		}
 	}
 	lastChance := min(r.Total.To, r.Load.DurationS)
-	if f.isSpike() { // the load goes on for long enough, so a few lucky calls at its end need not decide
+	if f.isSpike() && !isStray { // the load goes on for long enough, so a few lucky calls at its end need not decide
 		lastChance -= stableSeconds
 	}
 	lastedToTheEnd := end >= lastChance || math.IsInf(answered, 1)
