@@ -93,7 +93,9 @@ func TestInstanceClosesAfterCalls(t *testing.T) {
 			gone := make(chan struct{}, 2)
 			d := serve(t, DaemonOptions{ClientGone: func(ClientInfo) { gone <- struct{}{} }})
 			c := newClosable()
-			p := NewProxy(c.register(t, d, mode), ProxyOptions{Plain: true})
+			// The streams of a plain connection linger only for a stock client, or for a router that may have one.
+			asRouter := Annotations{annotationForwarded: {}}
+			p := NewProxy(c.register(t, d, mode), ProxyOptions{Plain: true, ConnectAnnotations: asRouter})
 			s := rawStream(t, p, "items")
 			id := s.id
 			s.c.(*clientConn).Socket.Close()
