@@ -204,7 +204,7 @@ func runsWithSpikes(rate float64) []stagedRun {
 			troubles: []trouble{{from: 12, to: 28.7, delay: 600 * time.Millisecond}},
 		},
 		{
-			name: "a stray error long after a spike", spikes: high, queue: sheds, slo: "errors[after spike]<=100%", passes: true,
+			name: "a stray error long after a spike", spikes: high, queue: sheds, slo: "errors<=100%", passes: true,
 			troubles: []trouble{{from: 29.3, to: 29.3 + 1/rate, failEvery: 1}},
 			// In these runs it is in the last interval, or before the last answers of the slow task.
 			isUnclear: func(s stagedRun) bool { return s.lead > 0 || s.slowTask > 0 },
