@@ -40,7 +40,7 @@ type streamOwner struct {
 	streams      map[*servedStream]bool // those that it owns or waits for; guarded by streamTable.mu
 }
 
-// trackLocked makes c.streams follow a change of a stream's client or asking.  c may be nil.
+// trackLocked updates c.streams after a stream has ended, or its owner or waiting reader has changed.  c may be nil.
 func (s *streamTable) trackLocked(c *streamOwner, stream *servedStream) {
 	switch {
 	case c == nil:

@@ -31,7 +31,9 @@ func (s *session) holdPinger() {
 	}
 	opts := &s.group.opts
 	s.pinger = s.group.pingers.acquire(s.member.uri, s.dials.Address(), opts.Proxy)
-	if source := opts.Proxy.TLSSource; opts.Proxy.TLS != nil || source != nil && source() != nil {
+	source := opts.Proxy.TLSSource
+	usesTLS := opts.Proxy.TLS != nil || (source != nil && source() != nil)
+	if usesTLS {
 		s.pinger.open(opts.SilenceTimeout)
 	}
 }

@@ -14,12 +14,12 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/tcpdial"
 )
 
-// pingerLinger is how long a pinger lasts at least that was opened in advance.  Otherwise a client that
+// pingerLinger is the minimum lifetime of a pinger that was opened in advance.  Otherwise a client that
 // connects for each call would cost the member a second handshake each time.
 const pingerLinger = time.Minute
 
 // pingers are the proxies with which a router pings members.  All sessions at one address share a proxy, which
-// lasts as long as they do.  The zero value is ready.
+// lasts at least as long as they do.  The zero value is ready.
 type pingers struct {
 	mu  sync.Mutex // guards all, and the users of each pinger
 	all map[pingerKey]*pinger
@@ -75,7 +75,8 @@ func (p *pinger) open(timeout time.Duration) {
 		defer cancel()
 		err := p.proxy.Ping(ctx) // If it fails, the next PING connects.
 		code, isRefused := errcode.OfRefusal(err)
-		p.isOpening.Store(isRefused && code != errcode.TooManyConnections && code != errcode.ShuttingDown)
+		isTemporary := code == errcode.TooManyConnections || code == errcode.ShuttingDown
+		p.isOpening.Store(isRefused && !isTemporary)
 	}()
 }
 
