@@ -1,6 +1,6 @@
 """An extension for Griffe, which reads the docstrings for the site: it turns their citations of the manual into links.
 
-A docstring cites a page as `docs/jobs.md` or `docs/jobs.md#dead-letters`, which is what a reader of help() needs.
+A docstring cites a page as `docs/guide/jobs.md#dead-letters`, which is what a reader of help() needs.
 """
 
 import re
@@ -9,7 +9,7 @@ from pathlib import Path
 import griffe
 
 _MANUAL = Path(__file__).parent.parent / "docs"
-_CITATION = re.compile(r"`?\bdocs/(?P<page>[\w-]+\.md)(?P<anchor>#[\w-]+)?`?")
+_CITATION = re.compile(r"`?\bdocs/(?P<page>[\w/-]+\.md)(?P<anchor>#[\w-]+)?`?")
 _TITLE = re.compile(r"^# (.+)$", re.MULTILINE)
 
 
@@ -24,7 +24,7 @@ class ManualLinks(griffe.Extension):
 def _link(citation: re.Match[str]) -> str:
     page = citation["page"]
     anchor = citation["anchor"] or ""
-    return f"[{_title_of(page)}]({page}{anchor})"
+    return f"[{_title_of(page)}](../{page}{anchor})"  # the API's pages are in docs/reference
 
 
 def _title_of(page: str) -> str:

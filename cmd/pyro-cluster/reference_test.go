@@ -17,7 +17,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 )
 
-var update = flag.Bool("update", false, "write docs/commands.md")
+var update = flag.Bool("update", false, "write docs/reference/commands.md")
 
 const referenceIntroduction = `# Commands and flags
 
@@ -27,10 +27,10 @@ This page has the same texts as ` + "`pyro-cluster COMMAND --help`" + `. [The co
 have in common: addresses, contexts, environment variables and exit codes.
 `
 
-// TestReference keeps docs/commands.md equal to the help texts.  With -update it writes that page.
+// TestReference keeps docs/reference/commands.md equal to the help texts.  With -update it writes that page.
 func TestReference(t *testing.T) {
 	t.Parallel()
-	const path = "../../docs/commands.md"
+	const path = "../../docs/reference/commands.md"
 	want := referencePage()
 	if *update {
 		writeFile(t, path, want)
@@ -40,7 +40,7 @@ func TestReference(t *testing.T) {
 		t.Fatal(err)
 	}
 	if string(got) != want {
-		t.Error("docs/commands.md differs from the help texts: run go test ./cmd/pyro-cluster -run TestReference -update")
+		t.Error("docs/reference/commands.md differs from the help texts: run go test ./cmd/pyro-cluster -run TestReference -update")
 	}
 }
 
@@ -52,7 +52,7 @@ func TestHelpAsMarkdown(t *testing.T) {
 		"one-way, well--known":              "one-way, well--known",
 		"p99<5ms, a.*.b or x[0]":            `p99&lt;5ms, a.\*.b or x\[0\]`,
 		"as PCLUSTER_NS says":               "as `PCLUSTER_NS` says",
-		"See docs/events.md.":               "See [events.md](events.md).",
+		"See docs/guide/jobs.md.":           "See [guide/jobs.md](../guide/jobs.md).",
 	} {
 		if got := inlineMarkdown(help); got != want {
 			t.Errorf("inlineMarkdown(%q) = %q, want %q", help, got, want)
@@ -293,7 +293,7 @@ func proseLine(line string) (kind, markdown string) {
 var (
 	exampleIndent = regexp.MustCompile(`(?m)^  `)
 	// markedUp matches a quoted command, a flag, a variable or a page of the manual.
-	markedUp      = regexp.MustCompile(`"pyro-cluster [^"|]*"|"[a-z ]+ --[^"|]*"|\B--[a-z][a-z0-9-]*|\B-[a-z]\b|\b[A-Z]+(?:_[A-Z]+)+\b|docs/[a-z0-9-]+\.md`)
+	markedUp      = regexp.MustCompile(`"pyro-cluster [^"|]*"|"[a-z ]+ --[^"|]*"|\B--[a-z][a-z0-9-]*|\B-[a-z]\b|\b[A-Z]+(?:_[A-Z]+)+\b|docs/[a-z0-9/-]+\.md(?:#[a-z0-9-]+)?`)
 	escapeMarkups = strings.NewReplacer("<", "&lt;", "*", `\*`, "[", `\[`, "]", `\]`, `\`, `\\`, "`", "\\`", "__", `\_\_`)
 )
 
@@ -307,7 +307,7 @@ func inlineMarkdown(text string) string {
 		out.WriteString(escapeMarkups.Replace(text[done:span[0]]))
 		match := text[span[0]:span[1]]
 		if page, isPage := strings.CutPrefix(match, "docs/"); isPage {
-			fmt.Fprintf(&out, "[%s](%s)", page, page)
+			fmt.Fprintf(&out, "[%s](../%s)", page, page)
 		} else {
 			fmt.Fprintf(&out, "`%s`", strings.Trim(match, `"`))
 		}

@@ -35,9 +35,9 @@ func TestLinks(t *testing.T) {
 // TestCitations checks the pages that help texts, errors, comments and manifests refer their readers to.
 func TestCitations(t *testing.T) {
 	t.Parallel()
-	citation := regexp.MustCompile(`docs/[a-z0-9-]+\.md(#[a-z0-9-]+)?`)
+	citation := regexp.MustCompile(`(docs/[\w/-]+|[a-z/]+/(DESIGN|PROTOCOL)|CONTRIBUTING)\.md(#[\w-]+)?`)
 	found := 0
-	for _, path := range filesEndingIn(t, ".go", ".py", ".h", ".yaml", ".mk", "Makefile") {
+	for _, path := range filesEndingIn(t, ".go", ".py", ".h", ".yaml", ".yml", ".tpl", ".txt", ".sh", ".mk", ".html", ".toml", "Makefile") {
 		for _, cited := range citation.FindAllString(readPage(t, path), -1) {
 			found++
 			if err := follow(t, "README.md", cited); err != nil {
@@ -50,7 +50,7 @@ func TestCitations(t *testing.T) {
 	}
 }
 
-// TestIndex checks that docs/README.md links to every page beside it.
+// TestIndex checks that docs/README.md links to every page of the manual.
 func TestIndex(t *testing.T) {
 	t.Parallel()
 	listed := map[string]bool{"README.md": true}
@@ -58,13 +58,9 @@ func TestIndex(t *testing.T) {
 		page, _, _ := strings.Cut(link, "#")
 		listed[page] = true
 	}
-	pages, err := filepath.Glob(filepath.Join(root, "docs", "*.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, page := range pages {
-		if !listed[filepath.Base(page)] {
-			t.Errorf("docs/README.md does not link to %s", filepath.Base(page))
+	for _, path := range filesEndingIn(t, ".md") {
+		if page, inManual := strings.CutPrefix(path, "docs/"); inManual && !listed[page] {
+			t.Errorf("docs/README.md does not link to %s", page)
 		}
 	}
 }
@@ -90,14 +86,15 @@ func TestAnchors(t *testing.T) {
 }
 
 // filesEndingIn returns the paths with one of the suffixes, relative to the root of the repository.
-// Hidden directories and bin hold nothing of the repository's own.
+// Hidden directories other than .github, and bin, hold nothing of the repository's own.
 func filesEndingIn(t *testing.T, suffixes ...string) (paths []string) {
 	t.Helper()
 	err := fs.WalkDir(os.DirFS(root), ".", func(path string, entry fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
-		if entry.IsDir() && path != "." && (strings.HasPrefix(entry.Name(), ".") || path == "bin") {
+		isHidden := strings.HasPrefix(entry.Name(), ".") && path != "." && path != ".github"
+		if entry.IsDir() && (isHidden || path == "bin") {
 			return fs.SkipDir
 		}
 		if !entry.IsDir() && slices.ContainsFunc(suffixes, func(s string) bool { return strings.HasSuffix(path, s) }) {
