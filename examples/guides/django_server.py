@@ -1,4 +1,10 @@
-"""Serves a part of a Django project: DJANGO_SETTINGS_MODULE=mysite.settings python django_server.py"""
+"""Serves a part of a Django project: DJANGO_SETTINGS_MODULE=mysite.settings python django_server.py
+
+Leave CONN_MAX_AGE at 0. To reuse connections, turn on Django's `pool` option.
+
+Use plain methods that return their whole result. An `async` method uses the database in another thread than the
+interceptor, and a generator keeps its database connection until its caller has finished with it.
+"""
 
 import contextlib
 from collections.abc import Iterator

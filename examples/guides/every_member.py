@@ -1,4 +1,7 @@
-"""Calls each server of prices.py once: python every_member.py"""
+"""Calls each server of prices.py once: python every_member.py
+
+The members include those that are dead, unready or drained. The outcome of a dead one is pc.NotExecuted.
+"""
 
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor

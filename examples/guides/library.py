@@ -1,4 +1,7 @@
-"""A library with a database session per call: python library.py"""
+"""A library with a database session per call: python library.py
+
+SQLite suits the servers of one machine. For several machines, set DATABASE_URL to a database that all can reach.
+"""
 
 import logging
 import os
@@ -59,6 +62,7 @@ def main() -> None:
         with engine.connect() as connection:
             connection.execute(text("SELECT 1"))
 
+    # The limit is below the 15 connections of SQLAlchemy's default pool, so no call waits for a connection.
     pc.serve("library", Library(engine), health=check_database, max_concurrency=10)
 
 

@@ -7,7 +7,10 @@ import pyro_cluster as pc
 
 
 def wait_until_reachable(check: Callable[[], object], timeout: float = 60) -> None:
-    """Repeat a read-only call until it succeeds. After `timeout` seconds, raise its last error."""
+    """Repeat a read-only call until it succeeds. After `timeout` seconds, raise its last error.
+
+    The last call can exceed `timeout` by the proxy's own timeout, so keep that short.
+    """
     deadline = time.monotonic() + timeout
     while True:
         try:

@@ -1,4 +1,4 @@
-"""The programs of docs/python.md, python-server.md, retries.md and testing.md."""
+"""The programs of docs/guide/calling.md, serving.md, failures.md and testing.md."""
 
 import contextlib
 import http.client

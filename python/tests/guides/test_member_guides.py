@@ -1,4 +1,4 @@
-"""The recipes of docs/python.md that wait for a service, and that call every member."""
+"""The examples that wait for a service, and that call every member."""
 
 import contextlib
 import os
