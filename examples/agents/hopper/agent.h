@@ -1,4 +1,4 @@
-// The functions that hosts give to agents, for C.  docs/agents.md describes them.
+// The functions that hosts give to agents, for C.  examples/agents/README.md describes them.
 //
 // Each returns the length of its answer, which agent_take then copies.  A negative length is that of an error text.
 #pragma once

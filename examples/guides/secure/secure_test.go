@@ -15,14 +15,14 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/server/servertest"
 )
 
-// rules are those of docs/security.md.
+// rules are the ACL of the example.  docs/go/calls.md shows those of bank and joe.
 const rules = `rules:
   - {who: ann, may: all}
   - {who: bank, may: "register:bank"}
   - {who: joe, may: ["lookup:bank", "call:bank.deposit"]}
 `
 
-// TestGuide runs the two programs of docs/go-security.md, and expects the output that the page shows.
+// TestGuide runs the two programs of docs/go/calls.md, and expects the output that the page shows.
 func TestGuide(t *testing.T) {
 	tier.Long(t)
 	bin := t.TempDir()
