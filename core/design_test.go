@@ -23,34 +23,34 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 )
 
-func designPage(t *testing.T) string {
+func readPage(t *testing.T, name string) string {
 	t.Helper()
-	page, err := os.ReadFile("DESIGN.md")
+	page, err := os.ReadFile(name)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return string(page)
 }
 
-// DESIGN.md has a row for each annotation that the code knows, and for no other.
+// PROTOCOL.md has a row for each annotation that the code knows, and for no other.
 func TestDesignHasAllAnnotations(t *testing.T) {
 	t.Parallel()
 	inPage := make(map[string]bool)
-	for _, row := range regexp.MustCompile("(?m)^\\| `([A-Z]{4})` \\|").FindAllStringSubmatch(designPage(t), -1) {
+	for _, row := range regexp.MustCompile("(?m)^\\| `([A-Z]{4})` \\|").FindAllStringSubmatch(readPage(t, "PROTOCOL.md"), -1) {
 		if inPage[row[1]] {
-			t.Errorf("DESIGN.md has two rows for %s", row[1])
+			t.Errorf("PROTOCOL.md has two rows for %s", row[1])
 		}
 		inPage[row[1]] = true
 	}
 	inCode := annotationsInCode(t)
 	for id, place := range inCode {
 		if !inPage[id] {
-			t.Errorf("%s: DESIGN.md has no row for %s", place, id)
+			t.Errorf("%s: PROTOCOL.md has no row for %s", place, id)
 		}
 	}
 	for id := range inPage {
 		if inCode[id] == "" {
-			t.Errorf("DESIGN.md has a row for %s, which the code does not know", id)
+			t.Errorf("PROTOCOL.md has a row for %s, which the code does not know", id)
 		}
 	}
 }
@@ -58,7 +58,7 @@ func TestDesignHasAllAnnotations(t *testing.T) {
 // The files that DESIGN.md names exist.
 func TestDesignNamesFiles(t *testing.T) {
 	t.Parallel()
-	names := regexp.MustCompile("`([a-z0-9_]+\\.go)`").FindAllStringSubmatch(designPage(t), -1)
+	names := regexp.MustCompile("`([a-z0-9_]+\\.go)`").FindAllStringSubmatch(readPage(t, "DESIGN.md"), -1)
 	if len(names) == 0 {
 		t.Error("DESIGN.md names no file")
 	}
@@ -219,7 +219,7 @@ func (c *tappedConn) annotations(t *testing.T) string {
 	return out.String()
 }
 
-// DESIGN.md shows the annotations of an exchange as they pass between a proxy and a daemon.
+// PROTOCOL.md shows the annotations of an exchange as they pass between a proxy and a daemon.
 func TestDesignShowsExchange(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -287,8 +287,8 @@ func TestDesignShowsExchange(t *testing.T) {
 			t.Error(err)
 		}
 		got = regexp.MustCompile("(CONNECTOK .* PCKA 00000019) .*").ReplaceAllString(got, "$1 ...") // it is random
-		if !strings.Contains(designPage(t), "```\n"+got+"```\n") {
-			t.Errorf("DESIGN.md does not show what passes:\n%s", got)
+		if !strings.Contains(readPage(t, "PROTOCOL.md"), "```\n"+got+"```\n") {
+			t.Errorf("PROTOCOL.md does not show what passes:\n%s", got)
 		}
 	})
 }

@@ -1,6 +1,6 @@
 // Package events is the client of the event service: programs publish events to topics, others
-// subscribe to topics, and neither knows of the other. docs/events.md describes the same service for
-// Python programs. The server is package [broker].
+// subscribe to topics, and neither knows of the other. docs/guide/events.md describes the same
+// service for Python programs. The server is package [broker].
 //
 // A [Client] is given the addresses of several nodes, and fails over between them:
 //
@@ -34,4 +34,14 @@
 // is redelivered until one of them acknowledges it or it moves to a dead-letter topic. A subscriber
 // keeps a long job with [DurableSubscription.Extend], and gives a failed one back with
 // [DurableSubscription.Retry].
+//
+// # How attempts are counted
+//
+// When the program gets a job, the subscriber sends a receipt with its next request to the leader,
+// and the attempt counts from then on. If the job crashes the program before that, the next
+// subscriber must send the receipt first. So such a job gets only one uncounted attempt.
+//
+// A subscriber may lose contact just before an extension is due. So it asks the leader to wait a
+// little longer than its acknowledgement timeout. A first attempt that succeeds within a second costs
+// only one write to the log, its acknowledgement. Each failed attempt costs another.
 package events

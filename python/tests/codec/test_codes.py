@@ -9,7 +9,7 @@ from pyro_cluster._codec._codes import Code, code_of
 
 @pytest.mark.parametrize("code", Code)
 def test_code_and_message_are_those_of_the_manual(code):
-    manual = (Path(__file__).parents[3] / "docs/node-api.md").read_text()
+    manual = (Path(__file__).parents[3] / "core/PROTOCOL.md").read_text()
     prefix = re.search(rf"^\| `{code.value}` \| \S+ \| `(.*?)` \|", manual, re.MULTILINE)[1]
     if code not in ("overloaded", "unavailable"):  # no server sends these without their code
         assert code_of(errors.PyroError(prefix)) == code

@@ -34,7 +34,7 @@ var pinned = []struct {
 }
 
 func TestCodesArePinned(t *testing.T) {
-	manual, err := os.ReadFile("../../../../docs/node-api.md")
+	manual, err := os.ReadFile("../../../../core/PROTOCOL.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -61,7 +61,7 @@ func TestCodesArePinned(t *testing.T) {
 			}
 		}
 		if row := fmt.Sprintf("| `%s` | %s | `%s` |", p.code, class, p.prefix); !strings.Contains(string(manual), row) {
-			t.Errorf("docs/node-api.md lacks %s", row)
+			t.Errorf("core/PROTOCOL.md lacks %s", row)
 		}
 	}
 }
