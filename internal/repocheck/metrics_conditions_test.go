@@ -1,7 +1,6 @@
 package repocheck
 
 import (
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -9,8 +8,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
 )
 
-// TestConditionsHaveAlerts checks that each kind of condition has its alert, and a row in the manual
-// that names it.
+// TestConditionsHaveAlerts checks that each kind of condition has its alert and its description.
 func TestConditionsHaveAlerts(t *testing.T) {
 	t.Parallel()
 	var r rules
@@ -21,10 +19,6 @@ func TestConditionsHaveAlerts(t *testing.T) {
 			exprs[a.Alert] = a.Expr
 		}
 	}
-	manual, err := os.ReadFile("../../docs/status.md")
-	if err != nil {
-		t.Fatal(err)
-	}
 	withoutAlert := []string{diagnosis.ReplicatedNote, diagnosis.FormatHeld, diagnosis.ACLFileDiffers, diagnosis.JobFailing, diagnosis.OtherBackups}
 	for _, k := range diagnosis.Kinds {
 		// An alert may use the figure behind the condition instead.
@@ -33,10 +27,8 @@ func TestConditionsHaveAlerts(t *testing.T) {
 		if !selects && !slices.Contains(withoutAlert, k.Name) {
 			t.Errorf("%s: the alert %s is missing, or does not select it: %q", k.Name, k.Alert, expr)
 		}
-		if !slices.ContainsFunc(strings.Split(string(manual), "\n"), func(row string) bool {
-			return strings.HasPrefix(row, "| `"+k.Name+"`") && strings.Contains(row, k.Alert)
-		}) {
-			t.Errorf("docs/status.md has no row for %s with %s", k.Name, k.Alert)
+		if k.Description == "" {
+			t.Errorf("%s has no description for the manual", k.Name)
 		}
 	}
 }

@@ -4,7 +4,7 @@
 //
 //	make test-page
 //
-// With the tag "shots" there is one more, which takes the screenshots of docs/console.md:
+// With the tag "shots" there is one more, which takes the screenshots of docs/operate/monitoring.md:
 //
 //	make screenshots
 package browser

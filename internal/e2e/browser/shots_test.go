@@ -12,8 +12,8 @@ import (
 // maxShot is how large a screenshot may be.
 const maxShot = 150 << 10
 
-// TestShots takes the screenshots of docs/console.md, from a cluster that has lost a node and a
-// server.
+// TestShots takes the screenshots of docs/operate/monitoring.md, from a cluster that has lost a node
+// and a server.
 func TestShots(t *testing.T) {
 	c := cluster(t, 3)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -66,9 +66,8 @@ func TestShots(t *testing.T) {
 	for range 3 {
 		startBank(t, c)
 	}
-	show(look{width: 1100, height: 440}, "/services")
+	x.visit("/services")
 	x.await(time.Minute, "#service-bank", "3 of 3")
-	save("console-services")
 
 	time.Sleep(2 * time.Minute) // the charts need something to show
 	show(look{width: 1100, height: 820}, "/name?name=shop.till")
@@ -89,10 +88,6 @@ func TestShots(t *testing.T) {
 	show(look{width: 1100, height: 860}, "/")
 	x.await(waitTimeout, "#verdict", "node3 is unreachable")
 	save("console-cluster")
-	time.Sleep(20 * time.Second)
-	show(look{width: 1100, height: 585, dark: true}, "/calls")
-	x.await(waitTimeout, "#marks", "node3 is unreachable")
-	save("console-calls")
 
 	// These are for people who look at the design: the pages without a quorum.
 	if err := c.Kill(1); err != nil {
