@@ -4,19 +4,16 @@ These tests need the network of scripts/like_macos.py. So pytest collects this f
 "make test-macos" does.
 """
 
-import contextlib
 import os
 import resource
 import runpy
-import shutil
 import socket
-import subprocess
 import sys
 from pathlib import Path
 
 import pytest
 import readme_load
-from test_tutorial import ROOT, Terminal, pages, steps
+from test_tutorial import ROOT, follow_tutorial
 
 STOCK_LOOKUPS = """
 import Pyro5.api
@@ -50,16 +47,6 @@ def programs(tmp_path_factory, monkeypatch):
     return directory
 
 
-@contextlib.contextmanager
-def aliases(*addresses):
-    """Do what "ifconfig lo0 alias" does on a Mac."""
-    with contextlib.ExitStack() as stack:
-        for address in addresses:
-            subprocess.check_call(["ip", "address", "add", f"{address}/32", "dev", "lo"])
-            stack.callback(subprocess.check_call, ["ip", "address", "del", f"{address}/32", "dev", "lo"])
-        yield
-
-
 def test_the_quick_start(programs, tmp_path):
     quick_start = runpy.run_path(str(ROOT / "scripts/quick_start.py"))
     quick_start["write_examples"](tmp_path)
@@ -83,19 +70,4 @@ def test_stock_pyro_finds_a_node_while_the_first_is_down(tmp_path):
 
 
 def test_the_tutorial(local_cluster, tmp_path):
-    def on_one_machine(file):
-        return file.read_text("utf-8").replace("10.0.0.", "127.0.0.1")
-
-    directory = shutil.copytree(ROOT / "examples/tutorial", tmp_path / "shop")
-    (directory / "node.sh").write_text(on_one_machine(directory / "node.sh"))
-    env = os.environ | {"PYTEST_PLUGINS": "pyro_cluster._pytest_plugin", "PYTHONUNBUFFERED": "1"}
-
-    # The part about three machines tells the user of a Mac to add these addresses.
-    needed = {"tutorial-machines.md": ["127.0.0.11", "127.0.0.12", "127.0.0.13"]}
-    with contextlib.closing(Terminal(directory, env)) as terminal:
-        for page in pages():
-            with aliases(*needed.get(page.name, [])):
-                for command, shown in steps(on_one_machine(page)):
-                    terminal.type(command, shown)
-                if page.name in needed:
-                    terminal.type("kill -9 $(jobs -pr)", [])
+    follow_tutorial(tmp_path, os.environ["PATH"])

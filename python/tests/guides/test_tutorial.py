@@ -1,8 +1,7 @@
-"""Types the tutorial's commands into a shell, and compares what they print with what its pages show."""
+"""Types the tutorial's commands into a shell, and compares what they print with what its page shows."""
 
 import contextlib
 import os
-import random
 import re
 import shutil
 import signal
@@ -19,8 +18,7 @@ ROOT = Path(__file__).parents[3]
 TIMEOUT = 180  # for what takes up to half a minute on an idle machine
 SHELL_NOISE = re.compile(r"command \d+ has ended with \d+\n|bash: line \d+: +\d+ Killed.*\n")
 
-# The tutorial runs this command also while a node is down, when it must fail.  A reader types it seconds after the step
-# before, so the test repeats it until the nodes have caught up.
+# A reader types this command seconds after the nodes have started, so the test repeats it until they have caught up.
 STATUS = "pyro-cluster cluster status"
 
 # The load test exits with 1 if the machine stalls, since the shop then does not keep up with the rate.  That is the right
@@ -30,17 +28,11 @@ TOO_SLOW = re.compile(
 )
 
 
-def pages():
-    index = (ROOT / "docs/tutorial.md").read_text(encoding="utf-8")
-    parts = dict.fromkeys(re.findall(r"\((tutorial-\w+\.md)\)", index))
-    return [ROOT / "docs" / name for name in ("tutorial.md", *parts)]
-
-
 def steps(page):
     """Yield each command of a page's console blocks, with the lines that the page shows for it."""
     for block in re.findall(r"^```console\n(.*?)^```", page, re.DOTALL | re.MULTILINE):
         for step in re.split(r"^\$ ", block, flags=re.MULTILINE)[1:]:
-            command, *shown = step.splitlines()
+            command, *shown = step.replace("\\\n", "").splitlines()
             yield command, shown
 
 
@@ -93,7 +85,7 @@ class Terminal:
                 self._read += len(printed)
                 time.sleep(0.5)
                 self._send(command)
-        assert finished[1] == "0" or command == STATUS or TOO_SLOW.search(output), f"$ {command}\n{output}"
+        assert finished[1] == "0" or TOO_SLOW.search(output), f"$ {command}\n{output}"
         # If a step shows nothing, what it has printed is compared with the next step.
         if shown:
             self._read += len(printed)
@@ -108,23 +100,21 @@ class Terminal:
         self._shell.communicate()
 
 
-def test_tutorial(local_cluster, tmp_path):
-    # The three machines become loopback addresses that no other test uses.
-    network = f"127.{random.SystemRandom().randint(1, 254)}.{random.SystemRandom().randint(1, 254)}."
+def follow_tutorial(tmp_path, path):
+    """Type all commands in a copy of the tutorial's programs, with the given PATH."""
     directory = shutil.copytree(ROOT / "examples/tutorial", tmp_path / "shop")
-    node = directory / "node.sh"
-    node.write_text(node.read_text().replace("10.0.0.", network))
-    programs = [Path(os.environ["PCLUSTER_PROGRAM"]).parent, Path(sys.executable).parent, os.environ["PATH"]]
     env = os.environ | {
-        "PATH": os.pathsep.join(map(str, programs)),
+        "PATH": path,
         "PYTEST_PLUGINS": "pyro_cluster._pytest_plugin",  # the package is not installed
         "PYTHONUNBUFFERED": "1",
     }
-
-    assert len(pages()) == 8
+    tutorial = list(steps((ROOT / "docs/tutorial.md").read_text(encoding="utf-8")))
+    assert "loadtest run" in tutorial[-1][0]
     with contextlib.closing(Terminal(directory, env)) as terminal:
-        for page in pages():
-            page_steps = list(steps(page.read_text(encoding="utf-8").replace("10.0.0.", network)))
-            assert page_steps, f"{page.name} has no commands"
-            for command, shown in page_steps:
-                terminal.type(command, shown)
+        for command, shown in tutorial:
+            terminal.type(command, shown)
+
+
+def test_tutorial(local_cluster, tmp_path):
+    programs = [Path(os.environ["PCLUSTER_PROGRAM"]).parent, Path(sys.executable).parent, os.environ["PATH"]]
+    follow_tutorial(tmp_path, os.pathsep.join(map(str, programs)))
