@@ -19,7 +19,8 @@ type JoinOptions struct {
 	// Primary makes the group active/standby, for servers with state.  The member that has been alive
 	// longest gets all calls, and the next takes over when it dies or leaves.  It is enough that one
 	// member sets it.  In a planned handover the new active member waits for the old one's calls to
-	// end, but only if both use [Serve] and set Primary.
+	// end, but only if both use [Serve] and set Primary.  A method must therefore not wait for a call to
+	// its own group: in a handover, that call and all others would be held back until the drain timeout.
 	Primary bool
 	// Contract declares the retry semantics of each method, see [ContractOf].  Join returns
 	// [ErrDisagreement] if the group declares one of them differently.  Nil skips the check.

@@ -1,4 +1,12 @@
-"""Ages a whole system by a month every five minutes. "make soak" runs it, and docs/correctness.md describes it.
+"""Ages a whole system by a month every five minutes. "make soak" runs it.
+
+Three nodes with mTLS, secrets and an ACL serve groups, replicated objects, jobs and locks, with a constant amount of
+data. Meanwhile servers and nodes are deployed, crashed and paused, disks are replaced, and all keys are rotated.
+
+Nothing may be lost or doubled: the callers compare each transfer, its event and its job with their ledgers, also after
+all processes have been killed at the end. The ledgers cover the Python objects, since the Go servers here only echo.
+Every process must level off, too. A restart would hide a leak, so one node, one server of each kind and the callers
+run throughout. DURATION=5m checks the ledgers but no trend, and SEED=n repeats the order of the steps.
 
 The current directory gets the output of each process, the steps in steps.log, and the measurements in footprints.txt.
 """

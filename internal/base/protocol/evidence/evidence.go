@@ -25,7 +25,8 @@ type Kind int
 const (
 	// None means that nothing has come from the peer.
 	None Kind = iota
-	// Answered means that the peer has replied, even if only to refuse the connection.
+	// Answered means that the peer has replied, even if only to refuse the connection.  A TLS alert
+	// counts too, so a proxy that ends TLS itself can make a dead server look alive.
 	Answered
 	// Untrusted means that the peer has replied with a certificate that this process rejects.
 	Untrusted
