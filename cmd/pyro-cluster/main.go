@@ -67,10 +67,10 @@ func newRoot(e *env.Env) *cobra.Command {
 		Short: "Highly available Pyro: a replicated name server, object groups, and calls that survive failures",
 		Long: `pyro-cluster runs and manages a replicated name server that Pyro5 programs can use without changes.
 
-To try it out, run "pyro-cluster dev".
-
 Exit codes: 0 success; 1 the operation failed; 2 usage error; 3 nothing is reachable, or there is no quorum;
 4 no such name, group or node; 5 refused; 6 damaged data; 7 another process is running this node.`,
+		Example: `  pyro-cluster dev       # try it out, with three nodes on this machine
+  pyro-cluster status    # in another terminal`,
 		SilenceErrors: true,
 		SilenceUsage:  true,
 		Args:          env.SubcommandArgs,

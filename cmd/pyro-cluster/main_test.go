@@ -162,7 +162,7 @@ func eventually(t *testing.T, what, want string, get func() string) {
 // devPorts are those that dev uses, relative to --port.
 var devPorts = []int{0, 1, 2, 3, 100, 101, 102, 103, 200, 201, 202, 203}
 
-// TestHelp walks all commands: each explains itself, with an example if it does something.
+// TestHelp walks all commands: each explains itself, with an example.
 func TestHelp(t *testing.T) {
 	t.Parallel()
 	var walk func(cmd *cobra.Command)
@@ -184,7 +184,7 @@ func TestHelp(t *testing.T) {
 		if cmd.Short == "" {
 			t.Errorf("%v has no short text", path)
 		}
-		if !cmd.HasSubCommands() && cmd.Example == "" {
+		if cmd.Example == "" {
 			t.Errorf("%v has no example", path)
 		}
 		for _, sub := range cmd.Commands() {
@@ -192,6 +192,23 @@ func TestHelp(t *testing.T) {
 		}
 	}
 	walk(newRoot(newEnv(env.Machine{})))
+}
+
+func TestHelpBeginsWithExamples(t *testing.T) {
+	t.Parallel()
+	for command, parts := range map[string][]string{
+		"lock":     {"lock acquires", "pyro-cluster lock nightly-report", "PCLUSTER_FENCE", "Flags:"},
+		"loadtest": {"loadtest generates", "pyro-cluster loadtest run", "Commands:"},
+	} {
+		rest := must(t, command, "--help")
+		for _, part := range parts {
+			var found bool
+			if _, rest, found = strings.Cut(rest, part); !found {
+				t.Errorf("%s --help: want %q in this order", command, parts)
+				break
+			}
+		}
+	}
 }
 
 // TestSynonyms: commands also have the names that other tools use.

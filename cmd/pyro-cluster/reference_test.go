@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"flag"
 	"fmt"
 	"html"
@@ -23,7 +22,7 @@ const referenceIntroduction = `# Commands and flags
 
 <!-- Generated from the help texts: go test ./cmd/pyro-cluster -run TestReference -update -->
 
-This page has the same texts as ` + "`pyro-cluster COMMAND --help`" + `. [The command line](cli.md) explains what the commands
+This page has the same texts as ` + "`pyro-cluster COMMAND --help`" + `. [Settings](cli.md) explains what the commands
 have in common: addresses, contexts, environment variables and exit codes.
 `
 
@@ -156,13 +155,15 @@ func writeCommand(page *strings.Builder, cmd *cobra.Command) {
 	if takesArguments || !cmd.HasAvailableSubCommands() {
 		fmt.Fprintf(page, "\n```text\n%s\n```\n", wrap("", "    ", cmd.UseLine(), defaultColumns))
 	}
-	writeProse(page, cmp.Or(cmd.Long, cmd.Short+"."))
+	summary, details := description(cmd)
+	writeProse(page, summary)
 	if len(cmd.Aliases) > 0 {
 		fmt.Fprintf(page, "\nYou can also write `%s` for `%s`.\n", strings.Join(cmd.Aliases, "` or `"), cmd.Name())
 	}
 	if cmd.HasExample() {
 		fmt.Fprintf(page, "\n```sh\n%s\n```\n", exampleIndent.ReplaceAllString(cmd.Example, ""))
 	}
+	writeProse(page, details)
 	writeFlagsOf(page, cmd)
 
 	below := availableBelow(cmd)

@@ -62,19 +62,26 @@ type help struct {
 	width    int       // line width in columns
 }
 
-// printHelp prints a command's description and usage.
+// printHelp prints what a command does and its examples, and only then the details.
 func (h help) printHelp(cmd *cobra.Command, _ []string) {
 	w := cmd.OutOrStdout()
-	fmt.Fprintf(w, "%s\n\n", reflow(cmp.Or(cmd.Long, cmd.Short), h.width))
-	h.writeUsage(w, cmd)
+	summary, details := description(cmd)
+	fmt.Fprintf(w, "%s\n\n", reflow(summary, h.width))
+	h.writeUsage(w, cmd, details)
+}
+
+// description returns the first paragraph of a command's description, and the rest.
+func description(cmd *cobra.Command) (summary, details string) {
+	summary, details, _ = strings.Cut(cmp.Or(cmd.Long, cmd.Short+"."), "\n\n")
+	return summary, details
 }
 
 func (h help) printUsage(cmd *cobra.Command) error {
-	h.writeUsage(cmd.OutOrStderr(), cmd)
+	h.writeUsage(cmd.OutOrStderr(), cmd, "")
 	return nil
 }
 
-func (h help) writeUsage(w io.Writer, cmd *cobra.Command) {
+func (h help) writeUsage(w io.Writer, cmd *cobra.Command, details string) {
 	fmt.Fprint(w, "Usage:\n")
 	if cmd.HasAvailableSubCommands() {
 		fmt.Fprintf(w, "  %s COMMAND\n", cmd.CommandPath())
@@ -86,6 +93,9 @@ func (h help) writeUsage(w io.Writer, cmd *cobra.Command) {
 	}
 	if cmd.HasExample() {
 		fmt.Fprintf(w, "\nExamples:\n%s\n", cmd.Example) // not wrapped, so that they can be copied
+	}
+	if details != "" {
+		h.paragraph(w, details)
 	}
 	if cmd.HasAvailableSubCommands() {
 		h.writeCommands(w, cmd)

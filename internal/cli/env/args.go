@@ -12,11 +12,24 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/parse"
 )
 
-// NewGroup returns a command that only has subcommands.
+// NewGroup returns a command that only has subcommands.  Its help shows an example of each of the first two.
 func NewGroup(use, short, long string, subcommands ...*cobra.Command) *cobra.Command {
-	cmd := &cobra.Command{Use: use, Short: short, Long: long, Args: SubcommandArgs, RunE: ShowHelp}
+	var examples []string
+	for _, sub := range subcommands[:min(2, len(subcommands))] {
+		examples = append(examples, firstExample(sub)...)
+	}
+	cmd := &cobra.Command{Use: use, Short: short, Long: long, Example: strings.Join(examples, "\n"), Args: SubcommandArgs, RunE: ShowHelp}
 	cmd.AddCommand(subcommands...)
 	return cmd
+}
+
+// firstExample returns the lines of a command's first example, with its comment and its continuation lines.
+func firstExample(cmd *cobra.Command) []string {
+	lines := strings.Split(cmd.Example, "\n")
+	last := slices.IndexFunc(lines, func(line string) bool {
+		return !strings.HasPrefix(line, "  #") && !strings.HasSuffix(line, `\`)
+	})
+	return lines[:last+1]
 }
 
 // SubcommandArgs rejects an unknown subcommand, which cobra does only at the root.

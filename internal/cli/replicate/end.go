@@ -23,7 +23,9 @@ func newEnd(e *env.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "end NAME",
 		Short: "Remove a replicated object; stock servers become separate objects again",
-		Long: `If pc.serve serves the object, end saves the state to a new file and then removes the object.  Servers that are still running become unready.
+		Long: `end removes a replicated object.
+
+If pc.serve serves the object, end saves the state to a new file and then removes the object.  Servers that are still running become unready.
 A newly started server creates the object again, and you can then restore the saved state with "replicate load".
 
 If stock servers serve the object, end stops replicating it and leaves the latest state on the members.  From then on, NAME resolves to

@@ -28,9 +28,10 @@ func newRewrite(e *env.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "rewrite NAME",
 		Short: "Store all entries of an object's tables in the form of its current classes",
-		Long: `An entry of a pc.Table keeps the form in which it was written, and __setstate__ migrates it at each load.  rewrite has the primary
-load every entry and store the result, so that the next version of the class no longer needs that migration.  Run it when all servers have the
-same version of your program.  See docs/class-changes.md.
+		Long: `rewrite migrates and stores every entry of an object's tables.  Run it when all servers have the same version of your program.
+
+An entry of a pc.Table keeps the form in which it was written, and __setstate__ migrates it at each load.  After a rewrite, the next version of
+the class no longer needs that migration.  See docs/class-changes.md.
 
 The object keeps serving, because its calls take turns with short batches of entries.  The progress is committed with each batch.  So the
 command continues after a failover, and if you interrupt it, the next run resumes where it has stopped.  --timeout applies to each step.

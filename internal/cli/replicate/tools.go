@@ -213,9 +213,10 @@ func newResume(e *env.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "resume NAME",
 		Short: "Start a replicated object after a restore",
-		Long: `After you restore or recover a cluster, its replicated Python objects are suspended, and do not run calls.  An interrupted
-"replicate end" can also leave an object suspended.  resume starts a suspended object,
-and resets its members to the saved state.  First make sure that no other cluster is using those members.
+		Long: `resume starts a suspended object, and resets its members to the saved state.  First make sure that no other cluster is using those members.
+
+After you restore or recover a cluster, its replicated Python objects are suspended, and do not run calls.  An interrupted
+"replicate end" can also leave an object suspended.
 The command returns when a member is in sync, or after --timeout if the members are still loading the state.
 
 If the backup does not contain the state, the object takes the state from a server that has kept running.  If all its pc.serve servers are newly

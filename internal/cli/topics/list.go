@@ -25,7 +25,9 @@ func newList(e *env.Env) *cobra.Command {
 		Use:     "topics",
 		Aliases: []string{"list"},
 		Short:   "List durable topics, and topics with subscribers or published events",
-		Long: `topics lists the topics as one node sees them.  The columns are:
+		Long: `topics lists the topics as one node sees them.
+
+The columns are:
 
   STREAMS    subscribers that receive events over their own connection to that node
   CALLBACKS  listeners in the whole cluster: Pyro objects that a node calls for each event
