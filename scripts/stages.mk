@@ -324,7 +324,7 @@ test-packages: ## jobs of osBrain, gensim, HpBandSter, PyroLab and PyUtilib (Pyo
 RELEASED_IMAGE ?= localhost/pyro-cluster:released
 
 .PHONY: test-kube
-test-kube: image example-images ## the end-to-end test on the Kubernetes of KUBECONFIG, see docs/development.md (STORY='-out story', IMAGE_LOAD=...)
+test-kube: image example-images ## the end-to-end test on the Kubernetes of KUBECONFIG, see deploy/k8s/e2e/main.go (STORY='-out story', IMAGE_LOAD=...)
 	@go build -o bin/story ./deploy/k8s/e2e
 	@scripts/helm.sh
 	@scripts/released-chart.sh bin/released '$(RELEASED_IMAGE)' '$(ARCH)'

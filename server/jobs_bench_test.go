@@ -27,7 +27,8 @@ const (
 	benchCallers = 64
 )
 
-// BenchmarkWaitingJobs is described in docs/development.md.  Run it with -benchtime 1x.
+// BenchmarkWaitingJobs publishes a million delayed jobs to one group.  It prints the memory that they take in a node,
+// the size and the times of its snapshot, and the rate of other jobs.  Run it with -benchtime 1x -timeout 30m.
 func BenchmarkWaitingJobs(b *testing.B) {
 	c := servertest.Start(b, benchNodes, func(_ int, cfg *server.Config) { cfg.Profile = cluster.ProfileWAN })
 	client, err := events.NewClient(c.Addrs(), events.ClientOptions{})

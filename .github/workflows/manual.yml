@@ -1,4 +1,5 @@
-# docs/development.md says how the owner switches publishing on.
+# With the repository variable PUBLISH_MANUAL=true, each push to main publishes the manual on GitHub Pages.
+# First choose "GitHub Actions" as the source in the repository's settings for Pages.
 name: Manual
 
 on:

@@ -1,4 +1,10 @@
-# docs/development.md says how the owner switches publishing on.
+# A tag builds a draft release. It publishes nothing else until the owner sets a repository variable:
+#
+#   PUBLISH_PYPI=true            the wheels; PyPI needs a trusted publisher for release.yml and the environment "release"
+#   PUBLISH_REGISTRY=HOST/TEAM   the image and both charts; needs the secrets REGISTRY_USER and REGISTRY_PASSWORD
+#
+# Both jobs run in the environment "release", and do not wait for the draft to be published. PyPI never accepts a file
+# name twice, so give that environment a required reviewer. After the first release, update the README and docs/install.md.
 name: Release
 
 on:

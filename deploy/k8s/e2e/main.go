@@ -4,7 +4,20 @@
 // examples/kubernetes, and restores a backup.  Last it installs both charts with mTLS and an ACL.
 // It prints what callers noticed.  It exits with 1 if
 // a call failed in a planned step, or if a registration or a deposit was lost or doubled in any
-// step.  "make test-kube" runs it; docs/development.md describes the setup.
+// step.  Duplicates among the load test's calls are not checked, because a pod takes its ledger with it.
+//
+// "make test-kube" runs it.  It needs cert-manager in the namespace cert-manager, the history of git, kubectl, podman
+// (or ENGINE=docker), three schedulable machines, a default StorageClass, and permission to create namespaces and a
+// ClusterIssuer, and to cordon.  On a shared cluster, note that it cordons two machines briefly, and that NODE_CRASH
+// takes down everything on one.  It undoes both, also after Ctrl-C.  With a kind cluster of three workers:
+//
+//	export IMAGE_LOAD='kind load image-archive %s' NODE_CRASH='docker kill %s' NODE_START='docker start %s' \
+//	    POD_KILL='docker exec %s crictl stop --timeout 0 %s'
+//	make test-kube STORY='-out story'
+//
+// The %s stand for the image archive, the machine, and the machine and container id.  Without NODE_CRASH that step is
+// skipped, and without POD_KILL the pod is deleted gracefully.  For a registry, pass -image, -released-image and
+// -bank-registry.  "bin/story -h" lists all flags.
 package main
 
 import (

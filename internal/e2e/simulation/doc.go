@@ -10,7 +10,9 @@
 // The seed chooses the size of the cluster, its profile, log stores and snapshot thresholds, and a
 // subset of the workloads and of the faults (swarm testing).  It repeats all of that and the sequence
 // of faults, but not the interleaving of goroutines or raft's random timeouts.  So a failure may take
-// several runs to show again: -simulate.repeat stays with one seed.
+// several runs to show again: this command stays with one seed.
+//
+//	bin/simulation -simulate.seed 1234 -simulate.repeat -simulate.duration 5m
 //
 // A schedule begins with planned changes, during which no call in primary mode may start twice.
 // Replicated objects have slow methods, and their callers short deadlines.
