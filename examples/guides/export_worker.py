@@ -1,4 +1,7 @@
-"""Runs the jobs of exports.py, and drops those that are cancelled or done."""
+"""Runs the jobs of exports.py, and drops those that are cancelled or done.
+
+Cancelling a job does not interrupt the step that is running, and does not undo earlier steps.
+"""
 
 import time
 

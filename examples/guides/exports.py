@@ -1,4 +1,8 @@
-"""Keeps the status and the result of each export. Start it three times."""
+"""Keeps the status and the result of each export. Start it three times.
+
+A job that keeps failing, or becomes a dead letter, stays "pending", so a client that polls needs a deadline. The table
+grows with each job. Delete a record only when its job can no longer run, because the worker reads it.
+"""
 
 import logging
 from dataclasses import dataclass

@@ -1,4 +1,7 @@
-"""Builds each report in a child process, which is killed if it takes more than 5 seconds."""
+"""Builds each report in a child process, which is killed if it takes more than 5 seconds.
+
+The timeout kills only the child itself, so do not start it through a shell.
+"""
 
 import logging
 import subprocess

@@ -1,4 +1,8 @@
-"""Takes a job from videos.bulk only when videos.urgent has none."""
+"""Takes a job from videos.bulk only when videos.urgent has none.
+
+An urgent job does not interrupt a running one, and bulk jobs wait for as long as urgent ones keep coming. To avoid
+that, give each topic its own workers.
+"""
 
 import logging
 import signal

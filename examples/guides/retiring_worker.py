@@ -1,4 +1,8 @@
-"""Exits after some jobs, so that its process manager starts a fresh one: python retiring_worker.py JOBS"""
+"""Exits after some jobs, so that its process manager starts a fresh one: python retiring_worker.py JOBS
+
+sys.exit in a job would only fail that attempt. The exit code is 0, so systemd needs Restart=always. If a deployment
+also sends SIGTERM during the last job, that job runs again. This does not work on Windows.
+"""
 
 import itertools
 import os

@@ -1,4 +1,8 @@
-"""Publishes one job in each period. Start it twice: python scheduler.py SECONDS"""
+"""Publishes one job in each period. Start it twice: python scheduler.py SECONDS
+
+A period is skipped if no scheduler reaches the cluster during all of it. The cluster remembers only the latest ids, so
+on a busy cluster a restarted scheduler can publish a job twice. Key the job's effect by job.data["start"].
+"""
 
 import logging
 import sys

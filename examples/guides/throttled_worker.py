@@ -1,4 +1,9 @@
-"""Begins at most two jobs a second, however many workers run."""
+"""Begins at most two jobs a second, however many workers run.
+
+This suits a few jobs per second, because taking the lock adds to each pause. If a worker crashes while it holds the
+lock or waits for it, the others pause for up to the TTL. Leave a margin below a strict quota, since a worker that
+stalls after its turn begins its job closer to the next one.
+"""
 
 import contextlib
 import time

@@ -1,4 +1,8 @@
-"""Carries the trace of a job's publisher to its worker. Both need a tracer provider."""
+"""Carries the trace of a job's publisher to its worker. Both need a tracer provider.
+
+Create the topic first, and call submit within the span that causes the job. An attempt whose worker crashes leaves no
+span.
+"""
 
 import pyro_cluster as pc
 from opentelemetry import propagate, trace

@@ -1,4 +1,7 @@
-"""Runs concurrent calls of a model as one batch: python batching.py"""
+"""Runs concurrent calls of a model as one batch: python batching.py
+
+The items of a failed batch run again one by one, so the function must be safe to repeat.
+"""
 
 import asyncio
 import contextvars

@@ -1,4 +1,8 @@
-"""Runs model.py in several processes, and stops all of them when one ends: python per_core.py COUNT"""
+"""Runs model.py in several processes, and stops all of them when one ends: python per_core.py COUNT
+
+Set OMP_NUM_THREADS=1, so that numpy does not start a thread for each core in every process. The Helm chart probes and
+scrapes only the first process, so on Kubernetes raise the number of replicas instead.
+"""
 
 import multiprocessing
 import multiprocessing.connection

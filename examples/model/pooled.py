@@ -1,4 +1,8 @@
-"""Runs a function that holds the GIL in other processes: python pooled.py"""
+"""Runs a function that holds the GIL in other processes: python pooled.py
+
+Each process needs its own copy of a model, so this does not suit a GPU. If a process dies, all calls in the pool raise.
+So under systemd, set KillMode=mixed, which sends SIGTERM only to the server.
+"""
 
 import logging
 import math

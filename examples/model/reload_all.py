@@ -1,4 +1,8 @@
-"""Makes each server of model.py load its weights again, one after the other: python reload_all.py"""
+"""Makes each server of model.py load its weights again, one after the other: python reload_all.py
+
+This stops at the first error, so a broken file does not affect the other members. It skips members that are dead,
+unready or drained, so run it again when they are back. Open streams finish with the old weights.
+"""
 
 import pyro_cluster as pc
 from model import Model

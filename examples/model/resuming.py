@@ -1,4 +1,7 @@
-"""Continues a stream at another member if its server dies."""
+"""Continues a stream at another member if its server dies.
+
+The new server must read the earlier items within the timeout of one item, so it should not generate them again.
+"""
 
 from collections.abc import Callable, Iterable, Iterator
 

@@ -1,4 +1,11 @@
-"""Transactions that take effect once, however often their call is retried. Nothing here is specific to the bank."""
+"""Transactions that take effect once, however often their call is retried. Nothing here is specific to the bank.
+
+Servers follow a switchover, whether a DNS name or a proxy moves, or the URL lists several hosts. If one name resolves
+to the primary and its standbys at once, add target_session_attrs=read-write to the URL.
+
+PgBouncer works in transaction mode, as long as your work leaves no setting or lock behind. Work must not pause for 2 s
+between statements, or PostgreSQL ends its transaction.
+"""
 
 import logging
 import math

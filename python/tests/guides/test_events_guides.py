@@ -1,4 +1,4 @@
-"""The programs of docs/names.md, events.md, jobs.md, job-recipes.md and locks.md do what those pages say."""
+"""The programs of the guides to names, locks, events and jobs, and of the recipes, do what those pages say."""
 
 import json
 import os

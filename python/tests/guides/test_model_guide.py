@@ -1,4 +1,4 @@
-"""The programs of docs/serve-a-model.md."""
+"""The programs of examples/model, and the commands that introduce them."""
 
 import asyncio
 import contextlib
@@ -22,7 +22,8 @@ from waiting import WAIT_TIMEOUT, wait_until
 
 pytestmark = [pytest.mark.faults, pytest.mark.unix]
 
-PAGE = "serve-a-model.md"
+PAGE = "guide/recipes.md"
+README = "../examples/model/README.md"
 EXAMPLE = ROOT / "examples" / "model"
 
 
@@ -131,7 +132,7 @@ def test_tokens_stream_through_fastapi_and_a_hang_up_frees_the_place(cluster, pr
 
 
 def test_the_load_test_passes(project):
-    command = shlex.split(fragment(PAGE, "loadtest run", language="sh").replace("\\\n", ""))
+    command = shlex.split(fragment(README, "loadtest run", language="sh").replace("\\\n", ""))
     path = os.pathsep.join([os.path.dirname(os.environ["PCLUSTER_PROGRAM"]), os.path.dirname(sys.executable)])
     env = os.environ | {"PATH": path + os.pathsep + os.environ["PATH"]}
     command[command.index("--slo") + 1] = "errors=0"  # The latency depends on the machine.
