@@ -49,18 +49,18 @@ func greetNode(t *testing.T, c net.Conn) string {
 	return strings.TrimRight(string(answer), "\x00") // a lineage that is empty, and no entry
 }
 
-// TestRecipe makes certificates by the commands in docs/security.md.  A node with that of a node
+// TestRecipe makes certificates by the commands in docs/operate/security.md.  A node with that of a node
 // joins; the others, of the same CA, are kept out by the program that is given them, and by
 // the cluster if another program shows them.
 func TestRecipe(t *testing.T) {
 	t.Parallel()
-	doc, err := os.ReadFile("../../docs/security.md")
+	doc, err := os.ReadFile("../../docs/operate/security.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	recipe := regexp.MustCompile("(?s)```sh\n(pyro-cluster tls .*?)```").FindSubmatch(doc)
 	if recipe == nil {
-		t.Fatal("docs/security.md has no commands that begin with pyro-cluster tls")
+		t.Fatal("docs/operate/security.md has no commands that begin with pyro-cluster tls")
 	}
 	dir := t.TempDir()
 	pki := filepath.Join(dir, "pki")

@@ -80,16 +80,16 @@ func TestArguments(t *testing.T) {
 	}
 }
 
-// TestCertificates makes the Secret of overlays/tls by the commands in docs/kubernetes-security.md.
+// TestCertificates makes the Secret of overlays/tls by the commands in docs/operate/kubernetes.md.
 func TestCertificates(t *testing.T) {
 	t.Parallel()
-	doc, err := os.ReadFile("../../docs/kubernetes-security.md")
+	doc, err := os.ReadFile("../../docs/operate/kubernetes.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	commands := regexp.MustCompile(`(?s)\n(    pyro-cluster tls .*?)    kubectl create secret .*?(--from-file=.*?)\n\n`).FindSubmatch(doc)
+	commands := regexp.MustCompile("(?s)```sh\n(pyro-cluster tls .*?)kubectl create secret .*?(--from-file=.*?)\n```").FindSubmatch(doc)
 	if commands == nil {
-		t.Fatal("docs/kubernetes-security.md has no commands that begin with pyro-cluster tls")
+		t.Fatal("docs/operate/kubernetes.md has no commands that begin with pyro-cluster tls")
 	}
 	cmd := exec.CommandContext(t.Context(), "sh", "-e", "-c", string(commands[1]))
 	cmd.Dir = t.TempDir()

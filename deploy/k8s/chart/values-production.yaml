@@ -1,4 +1,4 @@
-# What values can set of docs/production.md. Put your own values into a second file:
+# The values for the checklist in docs/operate/deploy.md. Put your own values into a second file:
 #
 #   helm install broker deploy/k8s/chart -f deploy/k8s/chart/values-production.yaml -f broker.yaml
 #
@@ -13,7 +13,7 @@
 # - Copy the backups and the CAs' Secrets out of the Kubernetes cluster, and restore a backup once.
 # - If you need an audit log, add --audit-log to args, with a volume on which you can rotate it.
 # - Run NTP on the machines, and add --profile=wan to args if they are far apart.
-# - Go through the checklist's sections on services and jobs, and try it all out under load.
+# - Go through the checklist's sections on your programs and on rehearsals.
 
 separateMachines: true
 storage: {size: 10Gi}
@@ -34,7 +34,7 @@ acl:
   rules:
   - {who: admin, may: all}
   - {who: prometheus, may: lookup}
-  - {who: bank, may: "register:bank"} # the server of docs/kubernetes.md
+  - {who: bank, may: "register:bank"} # the server of docs/operate/kubernetes.md
 
 networkPolicy:
   from:

@@ -9,7 +9,7 @@ insecure: false
 # Never change it later: nodes with another name get new, empty volumes.
 fullnameOverride: ""
 
-# How many nodes: 1 to try things, 3 to survive the loss of one, 5 for two. docs/kubernetes-operations.md says how
+# How many nodes: 1 to try things, 3 to survive the loss of one, 5 for two. docs/operate/kubernetes.md says how
 # to have fewer nodes than before: pods that end do not leave the cluster.
 replicas: 3
 
@@ -17,9 +17,11 @@ replicas: 3
 image: localhost/pyro-cluster:devel
 imagePullSecrets: [] # such as [{name: registry}]
 
-# Each node keeps its data on a volume of its own. Choose fast disks: each write waits until a majority
+# Each node keeps its data on a volume of its own. Choose fast disks: each write waits until a quorum
 # of the nodes has synced it. These values cannot be changed later. Allow five times the size of all tables of
 # replicated objects, beside the events that your topics retain.
+# A node's /tmp is a folder of this volume. NFS with root squashing may refuse to create it, and the pod then
+# reports CreateContainerConfigError. In that case, mount an emptyDir at /tmp with extraVolumes and extraVolumeMounts.
 storage:
   size: 1Gi
   class: "" # the cluster's default StorageClass
@@ -32,7 +34,8 @@ resources:
 maxMessageSize: 16MiB
 maxMemoryPerClient: 64MiB
 
-# How long a deleted pod keeps running while the other nodes have no quorum without it.
+# How long a deleted pod keeps running while the other nodes have no quorum without it. A shorter
+# grace period ends the wait, as with "kubectl delete pod --grace-period=1". Clusters of one or two nodes do not wait.
 quorumWaitSeconds: 600
 
 # Never puts two nodes on one machine, not even during a drain. A pod without a machine of its own stays Pending.
@@ -65,25 +68,32 @@ certManager:
   enabled: false
   clients: [] # names of further users; each gets the Secret RELEASE-user-NAME
   issuerRef: {} # your issuer for clients, in place of a CA of the chart. The Raft port always has its own CA
-  replacesIssuer: "" # the name of the present issuer, or of your hand-made Secret, to confirm a change of the clients' CA
+  # The name of the present issuer, or of your hand-made Secret, to confirm a change of the clients' CA. Nodes that
+  # mount a hand-made Secret keep it until you name it here, even if the chart has issued a certificate earlier.
+  replacesIssuer: ""
   # Offers the clients' CA to all namespaces. Whoever may create a Certificate in any of them can claim any name.
   clusterIssuer:
     enabled: false
     namespace: cert-manager # where cert-manager looks for the Secrets of ClusterIssuers
 
-# An existing Secret whose key has the clients' secrets, one NAME:SECRET per line.
+# An existing Secret whose key has the clients' secrets, one NAME:SECRET per line. Commands under "kubectl exec"
+# use the first line.
 auth:
   secret: ""
   key: secrets
 
-# Rules as in docs/rights.md, such as [{who: admin, may: all}, {who: anyone, may: lookup}]. They replace
+# Rules as in docs/operate/access.md, such as [{who: admin, may: all}, {who: anyone, may: lookup}]. They replace
 # the cluster's whenever you change them. An empty list leaves the cluster's rules as they are.
 acl:
   rules: []
   # With a name here, a Job stops an install, upgrade or rollback whose rules are invalid, or do not let this user administer.
+  # The Job runs before Helm creates other objects, so imagePullSecrets must exist already. Repeat a refused install with
+  # "helm upgrade --install". After a refused rollback, Helm allows no upgrade until you roll back to a good revision.
+  # Leave this empty if the sidecars of a mesh keep Jobs from ending. Invalid rules then stop the rollout at the first
+  # node: correct them soon, and delete each stopped pod.
   administrator: ""
 
-# Each node saves backups to a second volume. docs/kubernetes-operations.md says how to enable them in a running cluster.
+# Each node saves backups to a second volume. docs/operate/kubernetes.md says how to enable them in a running cluster.
 backups:
   enabled: false
   every: 1h
@@ -119,7 +129,9 @@ args: []
 
 # As in a pod or its container.
 extraEnv: []
-extraEnvReplaces: false # leaves out the chart's variables that extraEnv also has, as server-side apply requires
+# Leaves out the chart's variables that extraEnv also has, as the server-side apply of Helm 4 requires. Do not add it
+# to a release that already runs with a name twice, because client-side apply would delete both variables.
+extraEnvReplaces: false
 extraVolumes: []
 extraVolumeMounts: []
 podAnnotations: {}

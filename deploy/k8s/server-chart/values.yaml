@@ -55,6 +55,7 @@ server:
 # For the mode "worker".
 worker:
   # A new pod counts as started when "pyro-cluster ns ping" succeeds in it. The Python package installs that program.
+  # Set this to false if the image does not have it on its PATH.
   pingNodes: true
 
 # For the mode "stock".
@@ -63,6 +64,7 @@ sidecar:
   name: "" # of the group or replicated object; the release's name if it is empty
   object: "" # the server's object id
   port: 0 # at which the server listens on $(POD_IP)
+  # Only the first sidecar creates a replicated object. Change its state methods later with "pyro-cluster replicate".
   state: [] # such as [get_state, set_state] for a replicated object; empty for a group
   args: [] # more flags of "pyro-cluster sidecar"
   resources:
@@ -80,7 +82,8 @@ httpPort: 8080
 shareProcessNamespace: false
 
 # How long a new pod must stay ready before an update stops an old one. If it is not set, it is 15.
-# With less, pods that the nodes cannot reach may replace the good pods of a group.
+# With less, pods that the nodes cannot reach may replace the good pods of a group. If your program raises
+# its ttl, it notices such a fault later, so add a third of the increase.
 # minReadySeconds: 15
 
 podDisruptionBudget:

@@ -71,11 +71,11 @@ func askWho(t *testing.T, env []string, uri python.URI, handshakes ...any) (outc
 	if err != nil {
 		t.Fatal(err)
 	}
-	doc, err := filepath.Abs("../../../docs/security-reference.md")
+	example, err := filepath.Abs("../../../examples/guides/token_proxy.py")
 	if err != nil {
 		t.Fatal(err)
 	}
-	stdout, stderr, _ := run(t, env, "", script(t, "secure_client.py"), uri.String(), string(list), doc)
+	stdout, stderr, _ := run(t, env, "", script(t, "secure_client.py"), uri.String(), string(list), example)
 	for line := range strings.Lines(stdout) {
 		var o struct{ Result, Error string }
 		if err := json.Unmarshal([]byte(line), &o); err != nil {
@@ -308,8 +308,8 @@ func commandsOf(t *testing.T, page, prefix string) string {
 	return string(block[1])
 }
 
-// TestSecurityDocument makes certificates by the commands in docs/security.md and connects both
-// ways with them.  It also reads the file of users that the program in the reference writes.
+// TestSecurityDocument makes certificates by the commands in docs/operate/security.md and connects both
+// ways with them.  It also reads the file of users that examples/guides/password_line.py writes.
 func TestSecurityDocument(t *testing.T) {
 	t.Parallel()
 	dir, bin := t.TempDir(), filepath.Dir(e2e.Program(t))
@@ -322,7 +322,7 @@ func TestSecurityDocument(t *testing.T) {
 			t.Fatalf("%s: %v\n%s", commands, err, out)
 		}
 	}
-	shell(commandsOf(t, "docs/security.md", "pyro-cluster tls init"))
+	shell(commandsOf(t, "docs/operate/security.md", "pyro-cluster tls init"))
 	file := func(name string) string { return filepath.Join(dir, "pki", name) }
 	server := tlsFiles(t, file("bank.pem"), file("bank.key"), file("ca.pem"))
 	joe := tlsFiles(t, file("joe.pem"), file("joe.key"), file("ca.pem"))
@@ -342,9 +342,15 @@ func TestSecurityDocument(t *testing.T) {
 		t.Errorf("Python server: got %v", got)
 	}
 
-	addUser := commandsOf(t, "docs/security-reference.md", "python3 -c")
-	program := strings.NewReplacer("python3", e2e.Python(t), "getpass.getpass()", `"secret"`, "600000", "1000").Replace(addUser)
-	shell(program)
+	source, err := os.ReadFile("../../../examples/guides/password_line.py")
+	if err != nil {
+		t.Fatal(err)
+	}
+	program := strings.NewReplacer("getpass.getpass()", `"secret"`, "600_000", "1000").Replace(string(source))
+	if err := os.WriteFile(filepath.Join(dir, "password_line.py"), []byte(program), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	shell(e2e.Python(t) + " password_line.py joe >>users")
 	users, err := auth.NewPasswords(auth.PasswordOptions{File: filepath.Join(dir, "users")})
 	if err != nil {
 		t.Fatal(err)

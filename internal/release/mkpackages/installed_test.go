@@ -275,7 +275,7 @@ func TestInstalled(t *testing.T) {
 	t.Run("three machines", func(t *testing.T) { testThreeMachines(t, m.shared) })
 }
 
-// testThreeMachines does what docs/install.md says, step by step.  The machines share a network, in
+// testThreeMachines does what docs/operate/deploy.md says, step by step.  The machines share a network, in
 // which each has an address.
 func testThreeMachines(t *testing.T, packages string) {
 	machines := []*machine{boot(t, nil)}
@@ -327,17 +327,17 @@ insecure: true
 	testRestore(t, machines, nodes)
 }
 
-// testRestore runs the commands of docs/backup.md: it schedules backups, loses the data of all
+// testRestore runs the commands of docs/operate/backup.md: it schedules backups, loses the data of all
 // nodes, and restores it.
 func testRestore(t *testing.T, machines []*machine, nodes string) {
-	doc, err := os.ReadFile("docs/backup.md")
+	doc, err := os.ReadFile("docs/operate/backup.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, section, _ := strings.Cut(string(doc), "\n## With the packages\n")
 	blocks := regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(section, -1)
 	if len(blocks) != 4 {
-		t.Fatalf("docs/backup.md has %d blocks of commands for the packages, want 4", len(blocks))
+		t.Fatalf("docs/operate/backup.md has %d blocks of commands for the packages, want 4", len(blocks))
 	}
 	schedule, stop, restore, start := blocks[0][1], blocks[1][1], blocks[2][1], blocks[3][1]
 	on := func(machines []*machine, script string) {

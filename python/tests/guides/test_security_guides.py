@@ -1,4 +1,4 @@
-"""The programs and commands of docs/security.md, docs/python-security.md, docs/rights.md and docs/gateway.md."""
+"""The programs and commands of docs/operate/security.md, docs/operate/access.md and docs/operate/gateway.md."""
 
 import contextlib
 import http.client
@@ -21,7 +21,7 @@ BOUND = 60
 
 
 def blocks(page, language):
-    text = (ROOT / "docs" / page).read_text(encoding="utf-8")
+    text = (ROOT / "docs" / "operate" / page).read_text(encoding="utf-8")
     return re.findall(rf"(?ms)^```{language}\n(.*?)^```", text)
 
 
@@ -78,7 +78,8 @@ def test_three_nodes_and_a_service_behind_tls_and_an_acl(tmp_path, monkeypatch):
 
         with serving("secure_bank.py", "bank", bank):
             client = sys.executable, GUIDES / "secure_client.py"
-            assert [run(*client, env=user).stdout for user in (joe, ann)] == blocks("python-security.md", "text")
+            assert [run(*client, env=joe).stdout] == blocks("security.md", "text")
+            assert run(*client, env=ann).stdout == "ann has deposited 10\nann has frozen the account of guido\n"
             assert "this server requires TLS (SSL)" in run(*client, env=anonymous).stderr
             status = cli("status", env=ann).stdout
             assert "All is well" in status
@@ -112,7 +113,7 @@ pc.work("parcels", pack, durable="packers", backoff=0.1)
 
 def test_the_rules_for_a_replicated_object_and_a_worker_suffice(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    (rules,) = (block for block in blocks("python-security.md", "yaml") if "packer" in block)
+    (rules,) = (block for block in blocks("access.md", "yaml") if "packer" in block)
     Path("shop.py").write_text(SHOP)
     with secured_nodes(1, rules) as nodes:
         assert cli("tls", "issue", "pki", "--for", "server", "shop").returncode == 0
@@ -132,8 +133,8 @@ def test_the_rules_for_a_replicated_object_and_a_worker_suffice(tmp_path, monkey
 
 def test_the_rules_decide_as_the_page_says(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    Path("rules.yaml").write_text(blocks("rights.md", "yaml")[0])
-    session = re.findall(r"\$ pyro-cluster (.*)\n(.*\n)", blocks("rights.md", "console")[0])
+    Path("rules.yaml").write_text(blocks("access.md", "yaml")[0])
+    session = re.findall(r"\$ pyro-cluster (.*)\n(.*\n)", blocks("access.md", "console")[0])
     assert len(session) == 2
     for command, output in session:
         assert cli(*command.split()).stdout == output

@@ -38,7 +38,7 @@ class Member:
         return self.advertise.replace(".example.test", "")
 
 
-# These are the addresses of the example in docs/proxies.md.
+# These are the addresses of the example in docs/operate/deploy.md.
 MEMBERS = {
     "shop-1": Member("192.0.2.11:7000", "shop-1.example.test:7001"),
     "shop-2": Member("192.0.2.12:7000", "shop-2.example.test:7002"),
@@ -51,7 +51,7 @@ UPSTREAMS = {"refused": None, "servfail": f"127.0.0.1#{SERVFAIL_PORT}", "silent"
 
 def documented_config() -> str:
     """Return the HAProxy configuration that the manual shows."""
-    page = (ROOT / "docs" / "proxies.md").read_text()
+    page = (ROOT / "docs" / "operate" / "deploy.md").read_text()
     return re.search(r"```haproxy\n(.*?)```", page, re.DOTALL)[1]
 
 

@@ -1,10 +1,10 @@
-"""A stock client, secured by its environment: secure_client.py URI HANDSHAKES [DOCUMENT].
+"""A stock client, secured by its environment: secure_client.py URI HANDSHAKES [EXAMPLE].
 
 It calls who() once for each handshake of the JSON list, and prints what became of it, a JSON line each.  The handshake "tokens" stands for two
-connections of the TokenProxy that DOCUMENT describes.
+connections of the TokenProxy in the file EXAMPLE.
 """
 import json
-import re
+import runpy
 import sys
 
 import Pyro5.api
@@ -17,11 +17,7 @@ def proxies(handshake):
         p = Pyro5.api.Proxy(URI)
         p._pyroHandshake = handshake
         return [p]
-    with open(sys.argv[3], encoding="utf-8") as f:
-        code = re.search(r"(?s)```python\n([^`]*class TokenProxy.*?)```", f.read()).group(1)
-    names = {}
-    exec(code, names)
-    p = names["TokenProxy"](URI, "joe", b"0123456789abcdef")
+    p = runpy.run_path(sys.argv[3])["TokenProxy"](URI, "joe", b"0123456789abcdef")
     return [p, p]
 
 
