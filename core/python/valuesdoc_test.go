@@ -16,18 +16,18 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/pyvalues"
 )
 
-// docTable returns the rows of the table in docs/values.md whose first line begins with head,
+// docTable returns the rows of the table in docs/reference/values.md whose first line begins with head,
 // without the heading.
 func docTable(t *testing.T, head string) (columns []string, rows [][]string) {
 	t.Helper()
-	text, err := os.ReadFile("../../docs/values.md")
+	text, err := os.ReadFile("../../docs/reference/values.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, table, found := strings.Cut(string(text), "\n"+head)
 	table, _, ended := strings.Cut(head+table, "\n\n")
 	if !found || !ended {
-		t.Fatalf("docs/values.md has no table %q", head)
+		t.Fatalf("docs/reference/values.md has no table %q", head)
 	}
 	for i, line := range strings.Split(table, "\n") {
 		cells := strings.Split(strings.Trim(line, "|"), "|")
@@ -53,7 +53,7 @@ func digits(n int) *big.Int {
 	return new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(n-1)), nil)
 }
 
-// docValues are examples of the first column of the first table.
+// docValues are examples of the first column of the table.
 func docValues() map[string][]any {
 	uri := python.URI{Protocol: "PYRO", Object: "o", Host: "h", Port: 1}
 	return map[string][]any{
@@ -144,7 +144,7 @@ func passed(s python.Serializer, v any) (any, error) {
 	return s.ParseValue(data)
 }
 
-// TestValuesTable holds the table of docs/values.md against what the serializers do.
+// TestValuesTable holds the table of docs/reference/values.md against what the serializers do.
 func TestValuesTable(t *testing.T) {
 	t.Parallel()
 	columns, rows := docTable(t, "| Python | Go, read |")
@@ -189,8 +189,8 @@ func (p *docPlace) Where() string { return p.City }
 
 type docBase struct{ ID int }
 
-// TestConversionsTable has an example for each row of the second table of docs/values.md.
-func TestConversionsTable(t *testing.T) {
+// TestDocumentedConversions has examples of the conversions that the comment of Convert lists.
+func TestDocumentedConversions(t *testing.T) {
 	t.Parallel()
 	uri := python.URI{Protocol: "PYRO", Object: "o", Host: "h", Port: 1}
 	when := time.Unix(1.5e9, 0)
@@ -226,19 +226,12 @@ func TestConversionsTable(t *testing.T) {
 		"proxy":                        {{python.ProxyState{URI: uri}, uri}},
 		"all of these":                 {{int64(5), new(5)}, {[]any{map[string]any{"id": int64(1)}}, []*pair{{docBase: docBase{1}}}}},
 	}
-	_, rows := docTable(t, "| from | into |")
-	if len(rows) != len(examples) {
-		t.Errorf("%d rows, want %d", len(rows), len(examples))
-	}
-	for _, row := range rows {
-		if len(examples[row[0]]) == 0 {
-			t.Errorf("row %q: no example", row[0])
-		}
-		for _, x := range examples[row[0]] {
+	for from, pairs := range examples {
+		for _, x := range pairs {
 			out := reflect.New(reflect.TypeOf(x[1]))
 			err := python.Convert(out.Interface(), x[0])
 			if got := out.Elem().Interface(); err != nil || !reflect.DeepEqual(got, x[1]) {
-				t.Errorf("%s: Convert(%T, %#v): got %#v, %v, want %#v", row[0], x[1], x[0], got, err, x[1])
+				t.Errorf("%s: Convert(%T, %#v): got %#v, %v, want %#v", from, x[1], x[0], got, err, x[1])
 			}
 		}
 	}

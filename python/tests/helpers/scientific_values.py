@@ -13,7 +13,7 @@ from pydantic import PlainSerializer, PlainValidator
 
 
 def _recipe_of_the_manual():
-    page = (Path(__file__).parents[3] / "docs" / "typed.md").read_text(encoding="utf-8")
+    page = (Path(__file__).parents[3] / "docs" / "reference" / "values.md").read_text(encoding="utf-8")
     [source] = [block for block in re.findall(r"```python\n(.*?)```", page, re.DOTALL) if "Frame = " in block]
     names = {"__name__": __name__}
     exec(source, names)  # noqa: S102
