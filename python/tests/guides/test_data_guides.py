@@ -16,13 +16,14 @@ from manual import GUIDES, fragment, write_version
 from pyro_cluster.testing import LocalCluster, LocalReplica
 
 BOUND = 60
+STATE, CHANGES = "guide/state.md", "guide/class-changes.md"
 ORIGINAL = "@dataclass\nclass Account:\n    balance: Decimal\n"
 
 
 @pytest.fixture
 def bank_class(tmp_path, monkeypatch):
     """The bank of table_bank.py with the methods of the recipes, which the module table_bank also has."""
-    methods = fragment("stored-data.md", "def correct_balance"), fragment("tables.md", "def page")
+    methods = fragment(CHANGES, "def correct_balance"), fragment(STATE, "def page")
     directory = write_version(tmp_path / "recipes", ORIGINAL, "balance", *methods)
     module = types.ModuleType("table_bank")
     module.__file__, module.itertools = str(directory / "table_bank.py"), itertools
@@ -41,7 +42,7 @@ def saved(bank_class, tmp_path, monkeypatch):
 
 
 def run_fragment(page, *parts, **names):
-    names |= {"Decimal": Decimal, "LocalReplica": LocalReplica, "pytest": pytest}
+    names |= {"Decimal": Decimal, "LocalReplica": LocalReplica}
     exec(fragment(page, *parts), names)  # noqa: S102
     return names
 
@@ -51,11 +52,11 @@ def test_the_unit_tests_pass(monkeypatch, bank_class):
     tests = runpy.run_path(str(GUIDES / "test_stock.py"))
     tests["test_a_reservation_expires"]()
     tests["test_a_refused_reservation_publishes_nothing"]()
-    run_fragment("tables.md", "def test_", Bank=bank_class)["test_a_failed_transfer_costs_nothing"]()
+    runpy.run_path(str(GUIDES / "test_table_bank.py"))["test_a_failed_transfer_costs_nothing"]()
 
 
 def test_a_saved_state_is_queried_and_exported(saved, monkeypatch, capsys):
-    assert run_fragment("stored-data.md", "below_100")["below_100"] == ["account-1"]
+    assert run_fragment(CHANGES, "below_100")["below_100"] == ["account-1"]
     capsys.readouterr()
     monkeypatch.setattr(sys, "argv", ["export_accounts.py", "accounts.state"])
     runpy.run_path(str(GUIDES / "export_accounts.py"))
@@ -63,7 +64,7 @@ def test_a_saved_state_is_queried_and_exported(saved, monkeypatch, capsys):
 
 
 def test_a_correction_needs_an_operator_and_the_old_value(saved, bank_class):
-    run_fragment("stored-data.md", 'caller="ann"', Bank=bank_class)
+    run_fragment(CHANGES, 'caller="ann"', Bank=bank_class)
     with LocalReplica(bank_class(), "accounts.state") as replica:
         with pytest.raises(PermissionError):
             replica.proxy(caller="joe").correct_balance("account-1", 70, 75)
@@ -84,12 +85,12 @@ def test_an_operator_corrects_a_record_with_the_command(bank_class, tmp_path):
     ):
         bank = cluster.proxy("accounts", bank_class)
         bank.open_accounts({"account-1": 70})
-        _, *arguments = fragment("stored-data.md", "correct_balance", language="sh").split()
+        _, *arguments = fragment(CHANGES, "correct_balance", language="sh").split()
         nodes.run(*arguments)
         assert str(bank.balance("account-1")) == "72.50"
 
 
-@pytest.mark.parametrize(("page", "method"), [("tables.md", "page"), ("class-changes.md", "convert")])
+@pytest.mark.parametrize(("page", "method"), [(STATE, "page"), (CHANGES, "convert")])
 def test_a_loop_over_a_table_misses_no_entry_during_deletions(bank_class, page, method):
     loaded = set()
     if method == "convert":
@@ -135,8 +136,8 @@ def test_the_class_of_the_callers_reads_jobs_from_before_a_rename(shared_cluster
             assert jobs.get(BOUND).data == AccountView(Decimal(4))
 
 
-RENAMED = fragment("class-changes.md", "@dataclass", "funds: Decimal", "# was balance")
-ROLLBACK = fragment("class-changes.md", "# was funds")
+RENAMED = fragment(CHANGES, "@dataclass", "funds: Decimal", "# was balance")
+ROLLBACK = fragment(CHANGES, "# was funds")
 REHEARSALS = {
     "right": (RENAMED, ROLLBACK, "the rehearsal has passed"),
     "no migration": (ORIGINAL.replace("balance", "funds"), ROLLBACK, "has balance, and this version has funds instead"),
@@ -162,7 +163,7 @@ def test_the_rehearsal_passes_only_for_a_right_change(saved, tmp_path, renamed, 
     write_version(tmp_path / "present", ORIGINAL, "balance")
     write_version(tmp_path / "next", renamed, "funds")
     write_version(tmp_path / "rollback", rollback, "balance")
-    script = fragment("class-changes.md", "rehearse.py", language="sh").replace("python ", f"'{sys.executable}' ")
+    script = (GUIDES / "rehearse.sh").read_text().replace("python ", f"'{sys.executable}' ")
     done = subprocess.run(["sh", "-c", script], capture_output=True, text=True, timeout=110, check=False)
     assert outcome in done.stdout + done.stderr
     assert (done.returncode == 0) == ("passed" in outcome)
@@ -174,8 +175,8 @@ def test_the_way_back_from_cents_works(bank_class, tmp_path, step):
     with LocalReplica(bank_class()) as replica:
         replica.proxy().open_accounts({"ann": "72.50", "joe": "100.00"})
         replica.save(tmp_path / "euros")
-    cents = write_version(tmp_path / "next", fragment("class-changes.md", "# was balance, in euros"), "cents")
-    back = write_version(tmp_path / "rollback", fragment("class-changes.md", "# was cents"), "balance")
+    cents = write_version(tmp_path / "next", fragment(CHANGES, "# was balance, in euros"), "cents")
+    back = write_version(tmp_path / "rollback", fragment(CHANGES, "# was cents"), "balance")
     rewrite = "from table_bank import *; from pyro_cluster.testing import *; r = LocalReplica(Bank(), '../euros')"
     rewrite += f"; {step}; r.save('../cents')"
     subprocess.run([sys.executable, "-c", rewrite], cwd=cents, check=True)

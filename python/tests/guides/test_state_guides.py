@@ -16,6 +16,7 @@ from pyro_cluster._state._replica_state import ReplicaState
 pytestmark = pytest.mark.faults
 
 BOUND = 60
+STATE, CHANGES = "guide/state.md", "guide/class-changes.md"
 REFUSAL = "cannot load the state as Bank: the stored Account has {}, and this version has {} instead"
 
 
@@ -74,9 +75,9 @@ def test_table_takes_100000_accounts(start):
 
 def test_field_is_renamed_and_rolled_back(start, client, local_cluster, tmp_path):
     renamed = write_version(
-        tmp_path / "renamed", fragment("class-changes.md", "@dataclass", "funds: Decimal", "# was balance"), "funds"
+        tmp_path / "renamed", fragment(CHANGES, "@dataclass", "funds: Decimal", "# was balance"), "funds"
     )
-    rollback = write_version(tmp_path / "rollback", fragment("class-changes.md", "# was funds"), "balance")
+    rollback = write_version(tmp_path / "rollback", fragment(CHANGES, "# was funds"), "balance")
     forgetful = write_version(tmp_path / "forgetful", "@dataclass\nclass Account:\n    funds: Decimal\n", "funds")
 
     def replace(old, directory):
@@ -103,29 +104,29 @@ def test_field_is_renamed_and_rolled_back(start, client, local_cluster, tmp_path
     refused.wait(BOUND)
 
     server = replace(server, rollback)
-    local_cluster.run(*fragment("class-changes.md", "replicate rewrite", language="sh").split()[1:])
+    local_cluster.run(*fragment(CHANGES, "replicate rewrite", language="sh").split()[1:])
     replace(server, GUIDES)
     assert [Decimal(bank.balance(name)) for name in ("ann", "joe", "sue")] == [70, 130, 100]
 
 
-def with_version(directory, *parts):
-    """Let the program in a directory serve as the manual's line with these parts does."""
-    program, line = directory / "table_bank.py", fragment("class-changes.md", "pc.serve", *parts)
+def with_version(directory):
+    """Let the program in a directory serve with the manual's state_version."""
+    program, line = directory / "table_bank.py", fragment(CHANGES, "pc.serve", "state_version")
     program.write_text(program.read_text().replace('pc.serve("accounts", Bank(), replicated=True)\n', line))
     return program
 
 
 def test_meaning_of_a_field_is_changed_and_rolled_back(start, client, tmp_path):
-    in_cents = write_version(tmp_path / "cents", fragment("class-changes.md", "# was balance, in euros"), "cents")
-    in_cents = with_version(in_cents, "one more than before")
+    in_cents = write_version(tmp_path / "cents", fragment(CHANGES, "# was balance, in euros"), "cents")
+    in_cents = with_version(in_cents)
     source = (
         in_cents.read_text().replace("-= amount", "-= int(amount * 100)").replace("+= amount", "+= int(amount * 100)")
     )
     in_cents.write_text(
         source.replace("return self.accounts[name].cents", "return Decimal(self.accounts[name].cents) / 100")
     )
-    way_back = write_version(tmp_path / "back", fragment("class-changes.md", "# was cents"), "balance")
-    way_back = with_version(way_back, "the same as")
+    way_back = write_version(tmp_path / "back", fragment(CHANGES, "# was cents"), "balance")
+    way_back = with_version(way_back)
 
     def replace(old, program):
         new, _ = start(program, until="accounts: ready")
@@ -139,7 +140,7 @@ def test_meaning_of_a_field_is_changed_and_rolled_back(start, client, tmp_path):
     server = replace(server, in_cents)
     bank.transfer("ann", "joe", "30.25")
 
-    page = (ROOT / "docs" / "class-changes.md").read_text()
+    page = (ROOT / "docs" / CHANGES).read_text()
     refusal = re.search(r"```text\n(cannot load[^`]*state_version=1)\n```", page)[1].replace("\n", " ")
     start(GUIDES / "table_bank.py", until=re.escape(refusal))
 
@@ -149,18 +150,21 @@ def test_meaning_of_a_field_is_changed_and_rolled_back(start, client, tmp_path):
 
 
 def test_setting_is_kept_out_of_the_state(monkeypatch):
-    def server(fee, *parts):
+    recipe_source = fragment(STATE, "fee: int", "__getstate__")
+    plain_source = recipe_source.partition("    def __getstate__")[0].replace("configured_fee", "fee")
+
+    def server(fee, source):
         module = types.ModuleType("__main__")
         monkeypatch.setitem(sys.modules, "__main__", module)
-        exec(fragment("state.md", "fee: int", *parts), vars(module))  # noqa: S102
+        exec(source, vars(module))  # noqa: S102
         return ReplicaState("bank", module.Bank(fee=fee))
 
-    state = server(5, "self.fee").dump()
+    state = server(5, plain_source).dump()
     with pytest.raises(ValueError, match=r"another value for Bank\.fee"):
-        server(2, "self.fee").load(state)
+        server(2, plain_source).load(state)
 
     for fee in 2, 3:
-        recipe = server(fee, "__getstate__")
+        recipe = server(fee, recipe_source)
         recipe.load(state)
         assert recipe.call(lambda bank: bank.configured_fee, False) == fee
         state = recipe.dump()
