@@ -177,8 +177,10 @@ def test_a_frame_is_refused_in_a_call_and_in_an_attribute(samples, ways):
     order = Order(7)
     order.cache = samples.SALES
     for send in ways.argument, ways.result, ways.event:
-        for value in samples.SALES, order:
-            pytest.raises(REFUSALS, send, None, value).match("DataFrame")
+        pytest.raises(REFUSALS, send, None, samples.SALES).match("DataFrame")
+    pytest.raises(REFUSALS, ways.argument, None, order).match("DataFrame")
+    for send in ways.result, ways.event:  # these refuse any record without a hint, before they look inside it
+        pytest.raises(REFUSALS, send, None, order).match("Order would not arrive equal")
 
 
 @pytest.mark.usefixtures("serializer")
