@@ -26,20 +26,12 @@ func newLoadtestCapacity(e *env.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "capacity [SCRIPT.py] [TARGET]",
 		Short: "Find the highest rate that meets an SLO, with and without faults",
-		Long: `capacity searches for the highest rate that meets --slo: first without faults, then with the faults given in --fault. Targets, workloads,
-faults and scenario files work as in "loadtest run".
-
-Each trial is an open-loop run that lasts for --duration. The search doubles the rate until the SLO is missed, and then bisects. To rule out noise, it
-repeats the highest passing rate and the lowest failing rate. Expect 10 to 20 trials for each search. The search overloads the target on purpose, so use --max-rate to protect a shared
+		Long: `capacity searches for the highest rate that meets --slo: first without faults, then with those of --fault. It takes the scripts, targets and
+faults of "loadtest run", and needs 10 to 20 trials for each search. The search overloads the target, so use --max-rate to protect a shared
 deployment.
 
---overload 4 adds trials at up to four times the capacity. The report then plots the calls answered in time against the calls offered. "In time"
-means within the SLO's latency limit, or within --timeout if the SLO has no such limit.
-
-If the SLO does not limit errors, the condition errors<1% is added. The report tells you if the bottleneck was the load generator rather than the
-target.
-
-The exit code is 1 if no rate meets the SLO, or if any trial gets a wrong answer, fails a check, or loses or duplicates calls.`,
+The exit code is 1 if no rate meets the SLO, or if any trial gets a wrong answer, fails a check, or loses or duplicates calls.
+See docs/operate/loadtest.md.`,
 		Example: `  pyro-cluster loadtest capacity --spawn nodes=3,replicas=3 --slo 'p99<50ms,lost=0' --fault kill:replica@2s+2s,every=5s --html capacity.html
   pyro-cluster loadtest capacity --call 'PYRONAME:bank balance user{{random:1000}}' --slo 'p99<20ms' --max-rate 5000`,
 		Args: optionalTarget,
@@ -54,7 +46,7 @@ The exit code is 1 if no rate meets the SLO, or if any trial gets a wrong answer
 	flags.DurationVar(&f.Duration, "duration", f.Duration, "length of each trial, without the warm-up")
 	flags.IntVar(&f.maxRate, "max-rate", 0, "highest `rate` to try, in calls per second (default: no limit)")
 	flags.StringVar(&f.precision, "precision", fmt.Sprintf("%g%%", 100*loadtest.DefaultPrecision), "stop when a failing rate is within this `percentage` of a passing one")
-	flags.Float64Var(&f.overload, "overload", 0, "after the search, run more trials at up to this `multiple` of the capacity (at most 10)")
+	flags.Float64Var(&f.overload, "overload", 0, "after the search, run more trials at up to this `multiple` of the capacity (at most 10).  The report plots the calls that were answered within the SLO's latency limit, or else within --timeout")
 	return cmd
 }
 

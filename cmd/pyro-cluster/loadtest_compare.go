@@ -20,18 +20,11 @@ func newLoadtestCompare(e *env.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "compare A.json... [vs] B.json...",
 		Short: "Show the significant differences between runs",
-		Long: `compare compares B with A, phase by phase, and exits with 1 if B has a regression. It begins with the verdict and the metrics that
-decide it. The runs must have the same load and faults. With --rate, their --callers may differ if no call waited for a caller.
+		Long: `compare compares the runs B with the runs A, phase by phase, and exits with 1 if B is significantly worse, or if only B was cut short.
+The runs must have the same load and faults. They may differ in --client, and with --rate in --callers if no call waited for a caller.
 
-Give several runs for each side, preferably three or more, and separate the sides by "vs". A difference then counts only if it exceeds the
-variation between runs (a t-test at the 1% level). With one run for each side, a difference must be statistically significant within these two runs
-(also at the 1% level), and must exceed a margin: 10% for rate and p50, and 25% for p99. To compare errors, the command pools the error counts of
-each side's runs.
-
-A metric is reported as "same" only if the runs show that the two sides are close. If the runs vary too much to tell, it is "inconclusive". A p99
-based on fewer than 400 calls is "not judged", and so is a p50 based on fewer than 8. With --strict, "inconclusive" and "not judged" count as failures.
-
-B also counts as worse if it was cut short, for example by a crash, and A was not. A metric from a run that was cut short is never reported as "same".`,
+With one run on each side, a difference must exceed a margin: 10% for rate and p50, and 25% for p99. To find smaller differences, or to compare
+recovery times, give three or more runs for each side, and separate the sides by "vs".`,
 		Example: `  pyro-cluster loadtest compare old-*.json vs new-*.json
   pyro-cluster loadtest compare yesterday.json today.json`,
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -49,7 +42,7 @@ B also counts as worse if it was cut short, for example by a crash, and A was no
 			return compareReports(e, cmd.OutOrStdout(), reports[:len(a)], reports[len(a):], strict)
 		},
 	}
-	cmd.Flags().BoolVar(&strict, "strict", false, "also exit with 1 if a metric is inconclusive or could not be compared")
+	cmd.Flags().BoolVar(&strict, "strict", false, "also exit with 1 if a metric is \"inconclusive\" because the runs vary too much, or \"not judged\" for lack of data.  A p99 needs 400 calls on each side, and a p50 needs 8")
 	return env.Without(cmd, append(env.SecurityFlags, "ns", "timeout")...)
 }
 

@@ -39,14 +39,7 @@ func newLoadtestServe(e *env.Env) *cobra.Command {
 		Long: `serve runs a test server. It joins an object group, so that "loadtest run PYRONAME:GROUP" calls it, and shuts down gracefully on SIGTERM.
 Start one for each replica.
 
-With --ledger, the server appends the id of every call to a file before it runs the call. A load test can then count duplicated and lost calls,
-even if servers are killed. When you restart a server, give it the same file.
-
-With --replicated, it serves one replica of a counter that keeps the ledger in its state. Test the counter with "loadtest run PYRONAME:GROUP --replicated".
-
---tls-ca enables TLS for connections to the nodes. With --tls-cert and --tls-key, the server also serves its own clients over TLS.
-
-With --http-port, it serves the health checks /livez and /readyz. The server is ready once it has joined the group.`,
+--tls-ca enables TLS for connections to the nodes. With --tls-cert and --tls-key, the server also serves its own clients over TLS.`,
 		Example: `  pyro-cluster loadtest serve --group loadtest --ns n1:9090,n2:9090,n3:9090 --host 10.0.0.5 --ledger /var/tmp/ledger
   pyro-cluster loadtest serve --alone --port 7000`,
 		Args: env.Exactly(),
@@ -61,16 +54,16 @@ With --http-port, it serves the health checks /livez and /readyz. The server is 
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&f.opts.Group, "group", "", "object `group` to join")
-	flags.Var(env.Choice(&f.mode, "active", "primary"), "replicated", "serve a replicated counter in this mode")
+	flags.Var(env.Choice(&f.mode, "active", "primary"), "replicated", "serve a replicated counter in this mode, which keeps the ledger in its state.  Test it with \"loadtest run PYRONAME:GROUP --replicated\"")
 	flags.BoolVar(&f.alone, "alone", false, "serve without a name server")
 	flags.StringVar(&f.opts.Member, "member", "", "member `id` in the group; a restart with the same id replaces the old member (default: a new one)")
 	flags.StringVar(&f.opts.Host, "host", "localhost", "`host` to bind and to advertise")
 	flags.IntVar(&f.opts.Port, "port", 0, "TCP port; 0 picks a free port")
 	flags.StringVar(&f.opts.Advertise, "advertise", "", "`host[:port]` at which clients reach the server, if it differs from --host")
-	flags.StringVar(&f.opts.Ledger, "ledger", "", "append the id of every call to this `file`")
+	flags.StringVar(&f.opts.Ledger, "ledger", "", "append the id of every call to this `file` before running it, so that a load test can count duplicated and lost calls.  Give a restarted server the same file.  It survives a kill, but not a power cut")
 	flags.StringSliceVar(&f.opts.Ledgers, "ledgers", nil, "ledger `files` of all group members, which must all run on this machine.  The server reads these files to tell a client whether a call ran on another member.  Has no effect without --answers and --ledger")
 	flags.StringVar(&f.opts.Answers, "answers", "", "`directory` for the reply cache, shared by the servers on one machine, so that each call runs only once (for \"loadtest run --contract once\")")
-	flags.IntVar(&f.httpPort, "http-port", 0, "TCP port for /livez and /readyz; 0 turns it off")
+	flags.IntVar(&f.httpPort, "http-port", 0, "TCP port for /livez and /readyz; 0 turns it off.  The server is ready once it has joined the group")
 	return env.Without(cmd, "output", "timeout")
 }
 

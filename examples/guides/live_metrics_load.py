@@ -1,4 +1,11 @@
-"""Exports the progress of a load test of story_writer.py to Prometheus."""
+r"""Exports the progress of a load test of story_writer.py to Prometheus.
+
+    pyro-cluster loadtest run live_metrics_load.py --spawn nodes=1,writer=1 --command 'writer=python story_writer.py' \
+        --rate 20 --duration 5m
+
+While it runs, scrape http://127.0.0.1:9400/metrics. Each further process of --processes uses the next port. Unlike the
+report, these times leave out any wait in the generator.
+"""
 
 import os
 

@@ -3,6 +3,12 @@
 #
 #   partition.sh cut SECONDS    the partition ends by itself after that time
 #   partition.sh heal
+#
+# Choose a time that is longer than the fault. If a login needs the network, as with LDAP, "heal" cannot log in, and
+# only that time ends the partition.
+#
+# Containers are cut off too, unless their packets bypass the host's IP stack, as on a macvlan interface. A UDP send
+# fails at once, so DNS queries fail where a real partition would make them hang.
 set -eu
 SSH_PORT=22
 

@@ -10,8 +10,8 @@ import (
 // Member counts the attempts at one server, over the whole run.  A call has several attempts if it was
 // retried or hedged.
 type Member struct {
-	Address   string  `json:"address"` // host:port
-	Good      int64   `json:"good"`
+	Address   string  `json:"address"`   // host:port
+	Good      int64   `json:"good"`      // successful attempts
 	Failed    int64   `json:"failed"`    // the call may have succeeded elsewhere
 	Abandoned int64   `json:"abandoned"` // cancelled because a later attempt was answered first
 	Latency   Latency `json:"latency"`   // successful attempts only, each timed from its own start
@@ -20,8 +20,8 @@ type Member struct {
 // Message is an error message, and the number of calls that failed with it.
 type Message struct {
 	Member string `json:"member"` // address of the last attempt; empty if there was none
-	Text   string `json:"text"`   // if the numbers in it varied, each is replaced by N
-	Count  int64  `json:"count"`
+	Text   string `json:"text"`   // first line of the message; if the numbers in it varied, each is replaced by N
+	Count  int64  `json:"count"`  // number of calls that failed with this message
 }
 
 // Attempts counts what the clients sent beyond one attempt for each call.

@@ -18,28 +18,28 @@ const CapacitySchema = "pyro-cluster/loadtest-capacity/1"
 
 // Capacity is the result of a search for the highest rate at which an SLO holds.
 type Capacity struct {
-	Schema      string      `json:"schema"`
-	Name        string      `json:"name,omitempty"`
-	Started     time.Time   `json:"started"`
-	Command     []string    `json:"command"`
-	Environment Environment `json:"environment"`
-	Target      Target      `json:"target"`
+	Schema      string      `json:"schema"`                // version of the format: CapacitySchema
+	Name        string      `json:"name,omitempty"`        // the scenario's name
+	Started     time.Time   `json:"started"`               // when the command started, in UTC
+	Command     []string    `json:"command"`               // the command line
+	Environment Environment `json:"environment"`           // the generator's machine and software
+	Target      Target      `json:"target"`                // what was tested
 	Load        Load        `json:"load"`                  // load of the first trial; the others differ in their rate and callers
 	Searches    []Search    `json:"searches"`              // the search without faults, then the one with them
 	DroppedSLO  []string    `json:"dropped_slo,omitempty"` // see [Report]
-	Problems    []string    `json:"problems"`
-	OK          bool        `json:"ok"` // every search finished, and found a rate
+	Problems    []string    `json:"problems"`              // why a search was aborted, or did not find a rate
+	OK          bool        `json:"ok"`                    // every search finished, and found a rate
 }
 
 // Search is a series of trials under the same faults.
 type Search struct {
-	Faults     []string `json:"faults"`
-	SLO        string   `json:"slo"`
-	Rate       float64  `json:"rate"` // highest rate at which the SLO held; 0 if there is none
-	Limit      Limit    `json:"limit"`
+	Faults     []string `json:"faults"`      // the faults as given in --fault
+	SLO        string   `json:"slo"`         // the conditions that applied to this search
+	Rate       float64  `json:"rate"`        // highest rate at which the SLO held; 0 if there is none
+	Limit      Limit    `json:"limit"`       // what ended the search
 	Detail     string   `json:"detail"`      // evidence for Limit, as a sentence
 	DeadlineMS float64  `json:"deadline_ms"` // latency up to which a call counts for a trial's Goodput
-	Trials     []Trial  `json:"trials"`
+	Trials     []Trial  `json:"trials"`      // the trials, in the order in which they ran
 	// NeededCallers is the --callers that the lowest failing rate needs, if calls waited for a caller there.
 	NeededCallers int `json:"needed_callers,omitempty"`
 }
@@ -62,12 +62,12 @@ type Trial struct {
 	// Goodput is the calls per second that were due in the trial, and succeeded within the deadline of
 	// its search; at most Throughput.
 	Goodput   float64   `json:"goodput"`
-	Callers   int       `json:"callers"`
-	Failed    int64     `json:"failed"`
-	Latency   Latency   `json:"latency"`
-	Generator Generator `json:"generator"`
-	Missed    []string  `json:"missed"` // reasons why it is not OK
-	OK        bool      `json:"ok"`
+	Callers   int       `json:"callers"`            // maximum number of calls in flight
+	Failed    int64     `json:"failed"`             // number of failed calls
+	Latency   Latency   `json:"latency"`            // latency of the calls that succeeded or timed out
+	Generator Generator `json:"generator"`          // how well the generator kept up
+	Missed    []string  `json:"missed"`             // reasons why it is not OK
+	OK        bool      `json:"ok"`                 // the SLO held, and the rate was sustained
 	Warnings  []string  `json:"warnings,omitempty"` // see [Report]
 }
 

@@ -7,17 +7,18 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
-// Latency holds the quantiles of a histogram, in microseconds; all 0 if there was no value.
+// Latency holds the quantiles of a histogram, in microseconds; all 0 if there was no value.  With too few
+// values for a quantile, that quantile is about the maximum.
 type Latency struct {
-	Count int64   `json:"count"`
-	Mean  float64 `json:"mean_us"`
-	P50   float64 `json:"p50_us"`
-	P90   float64 `json:"p90_us"`
-	P95   float64 `json:"p95_us"`
-	P99   float64 `json:"p99_us"`
-	P999  float64 `json:"p999_us"`
-	P9999 float64 `json:"p9999_us"`
-	Max   float64 `json:"max_us"`
+	Count int64   `json:"count"`    // number of values
+	Mean  float64 `json:"mean_us"`  // arithmetic mean
+	P50   float64 `json:"p50_us"`   // median
+	P90   float64 `json:"p90_us"`   // 90th percentile
+	P95   float64 `json:"p95_us"`   // 95th percentile
+	P99   float64 `json:"p99_us"`   // 99th percentile
+	P999  float64 `json:"p999_us"`  // 99.9th percentile
+	P9999 float64 `json:"p9999_us"` // 99.99th percentile
+	Max   float64 `json:"max_us"`   // largest value
 	// Histogram is an HdrHistogram of nanoseconds in its V2 compressed base64 form, from which any
 	// quantile can be computed.
 	Histogram string `json:"histogram,omitempty"`

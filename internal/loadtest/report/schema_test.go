@@ -1,59 +1,86 @@
 package report
 
 import (
-	"os"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"path"
+	"path/filepath"
 	"reflect"
 	"strings"
 	"testing"
 )
 
-// TestSchemaDocument holds docs/loadtest-report.md against the structs: a section for each, and in
-// it a row for each field, in order.
-func TestSchemaDocument(t *testing.T) {
+// TestFieldsHaveComments requires a comment on each field of the JSON reports.  The manual refers its
+// readers to these comments, and has no list of its own.
+func TestFieldsHaveComments(t *testing.T) {
 	t.Parallel()
-	b, err := os.ReadFile("../../../docs/loadtest-report.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	documented := map[string][]string{}
-	section := ""
-	for line := range strings.SplitSeq(string(b), "\n") {
-		if name, ok := strings.CutPrefix(line, "## "); ok {
-			section = name
+	commented := commentedFields(t, ".", "../ledger")
+	seen := map[reflect.Type]bool{}
+
+	var check func(reflect.Type)
+	check = func(typ reflect.Type) {
+		switch typ.Kind() {
+		case reflect.Pointer, reflect.Slice, reflect.Map:
+			check(typ.Elem())
+		case reflect.Struct:
+			if seen[typ] || typ.PkgPath() == "time" {
+				return
+			}
+			seen[typ] = true
+			for f := range typ.Fields() {
+				name := path.Base(typ.PkgPath()) + "." + typ.Name() + "." + f.Name
+				if !f.Anonymous && !commented[name] {
+					t.Errorf("%s has no comment", name)
+				}
+				check(f.Type)
+			}
 		}
-		if rest, ok := strings.CutPrefix(line, "| `"); ok {
-			field, _, _ := strings.Cut(rest, "`")
-			documented[section] = append(documented[section], field)
-		}
 	}
-	for _, v := range []any{
-		Report{}, Environment{}, Target{}, Load{}, Step{}, Generator{}, Latency{}, Counts{}, Phase{}, Work{}, Interval{}, Fault{}, Ledger{}, Baseline{}, Check{},
-		Member{}, Message{}, Attempts{}, Delivery{}, Capacity{}, Search{}, Trial{}, Script{}, Task{}, WrongAnswer{},
-		Stragglers{}, Replacement{},
-	} {
-		typ := reflect.TypeOf(v)
-		if got, want := documented[typ.Name()], jsonFields(typ); !reflect.DeepEqual(got, want) {
-			t.Errorf("%s: the document has %v, the struct %v", typ.Name(), got, want)
-		}
-		delete(documented, typ.Name())
-	}
-	for name := range documented {
-		t.Errorf("the document has a section %q, and there is no such struct", name)
-	}
+	check(reflect.TypeFor[Report]())
+	check(reflect.TypeFor[Capacity]())
 }
 
-func jsonFields(typ reflect.Type) []string {
-	var names []string
-	for f := range typ.Fields() {
-		if f.Type == reflect.TypeFor[Counts]() {
-			continue // it has a section of its own
+// commentedFields returns the fields that have a comment in the packages of some directories, each as
+// "package.Type.Field".
+func commentedFields(t *testing.T, dirs ...string) map[string]bool {
+	t.Helper()
+	commented := map[string]bool{}
+	for _, dir := range dirs {
+		paths, err := filepath.Glob(filepath.Join(dir, "*.go"))
+		if err != nil {
+			t.Fatal(err)
 		}
-		if f.Anonymous {
-			names = append(names, jsonFields(f.Type)...)
+		for _, source := range paths {
+			file, err := parser.ParseFile(token.NewFileSet(), source, nil, parser.ParseComments|parser.SkipObjectResolution)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for node := range ast.Preorder(file) {
+				if spec, ok := node.(*ast.TypeSpec); ok {
+					for _, field := range fieldsWithComments(spec) {
+						commented[file.Name.Name+"."+spec.Name.Name+"."+field] = true
+					}
+				}
+			}
+		}
+	}
+	return commented
+}
+
+// fieldsWithComments returns the names of a struct's fields that have a comment above or beside them.
+func fieldsWithComments(spec *ast.TypeSpec) (names []string) {
+	structure, ok := spec.Type.(*ast.StructType)
+	if !ok {
+		return nil
+	}
+	for _, field := range structure.Fields.List {
+		if strings.TrimSpace(field.Doc.Text()+field.Comment.Text()) == "" {
 			continue
 		}
-		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
-		names = append(names, name)
+		for _, name := range field.Names {
+			names = append(names, name.Name)
+		}
 	}
 	return names
 }

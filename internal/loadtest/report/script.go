@@ -10,10 +10,10 @@ import (
 
 // Script holds what only a run of a Python script has.  Each of its tasks is also a [Work].
 type Script struct {
-	Path         string        `json:"path"`
-	Processes    int           `json:"processes"`
-	Tasks        []Task        `json:"tasks"`
-	WrongAnswers []WrongAnswer `json:"wrong_answers"`
+	Path         string        `json:"path"`          // path of the script, as the user gave it
+	Processes    int           `json:"processes"`     // number of Python processes, of all generators
+	Tasks        []Task        `json:"tasks"`         // the counts of each task
+	WrongAnswers []WrongAnswer `json:"wrong_answers"` // each assert of a task that has failed
 	// Checks are the functions that surround the load.  Want is the function's name, and Got why it
 	// failed.
 	Checks []Check `json:"checks"`
@@ -24,8 +24,8 @@ type Script struct {
 // Task counts every run of a task, as the checks of the script see them.  Unlike a [Work], it includes
 // the runs before the recording and after it.
 type Task struct {
-	Name     string `json:"name"`
-	OK       int64  `json:"ok"`
+	Name     string `json:"name"`     // name of the task's function
+	OK       int64  `json:"ok"`       // returned normally
 	Expected int64  `json:"expected"` // raised an exception that the script has declared
 	Unknown  int64  `json:"unknown"`  // ended with any other error, or was cut off
 	Failed   int64  `json:"failed"`   // ended with a call that was not executed
@@ -33,13 +33,13 @@ type Task struct {
 
 // WrongAnswer is an assert of a task that has failed.
 type WrongAnswer struct {
-	Task    string `json:"task"`
-	File    string `json:"file"`
-	Line    int    `json:"line"`
+	Task    string `json:"task"`    // name of the task
+	File    string `json:"file"`    // file of the assert, relative to the script's directory
+	Line    int    `json:"line"`    // line number of the assert
 	Code    string `json:"code"`    // source text of the line
 	Message string `json:"message"` // message of the first failure
 	Seed    int64  `json:"seed"`    // seed of the task's random.Random in the first failure
-	Count   int64  `json:"count"`
+	Count   int64  `json:"count"`   // number of times that the assert failed
 }
 
 func (s *Script) completed() *Script {

@@ -14,9 +14,9 @@ import (
 
 // Check is the result of one condition of the SLO.
 type Check struct {
-	Want string `json:"want"` // "p99<5ms"
-	Got  string `json:"got"`  // "6.1 ms"
-	OK   bool   `json:"ok"`
+	Want string `json:"want"` // the condition, such as "p99<5ms"
+	Got  string `json:"got"`  // the measured value, such as "6.1 ms"
+	OK   bool   `json:"ok"`   // the condition holds
 }
 
 // SLO is a list of conditions on a run, all of which must hold.

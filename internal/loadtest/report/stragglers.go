@@ -10,7 +10,7 @@ import (
 // phase itself does not count them.  A call that outlasts several phases is a straggler of each.
 type Stragglers struct {
 	Phase int    `json:"phase"` // index into Report.Phases
-	Work  string `json:"work"`
+	Work  string `json:"work"`  // name of the workload or task
 	Counts
 }
 

@@ -1,4 +1,4 @@
-"""Types the examples of the load tester's help, and the commands of the page on rollouts."""
+"""Types the examples of the load tester's help, and the guide's commands for rollouts and for a secured service."""
 
 import os
 import re
@@ -43,9 +43,22 @@ def test_the_examples_of_the_help_run(local_cluster):
             bank.kill()
 
 
-def test_the_page_on_rollouts_works_as_written():
-    page = (ROOT / "docs/loadtest-rollouts.md").read_text("utf-8").partition("\n## ")[0]
-    commands = re.findall(r"(?m)^    (.*)", page.replace("\\\n", ""))
+def block_under(heading, language):
+    guide = (ROOT / "docs/operate/loadtest.md").read_text("utf-8")
+    section = guide.partition(f"\n## {heading}\n")[2].partition("\n## ")[0]
+    (block,) = re.findall(rf"(?s)```{language}\n(.*?)```", section)
+    return block
+
+
+def test_the_section_on_security_works_as_written():
+    Path("rules.yaml").write_text(block_under("Test a secured service", "yaml"), "utf-8")
+    report = type_in(block_under("Test a secured service", "sh"))
+    assert re.search("check +ok +each_deposit_counts_once", report)
+    assert "with mTLS and the ACL of rules.yaml" in report
+
+
+def test_the_section_on_rollouts_works_as_written():
+    commands = block_under("Test a rollout", "sh").replace("\\\n", "").splitlines()
     report = type_in(" && ".join(commands))
     assert re.search("check +ok +each_deposit_counts_once", report)
     assert "during rollout:bank" in report

@@ -1,4 +1,4 @@
-"""Types the commands of the guide's recipes, and of its section on spikes."""
+"""Types the manual's commands for spikes and ramps, and those in the docstrings of the load scripts."""
 
 import contextlib
 import json
@@ -26,10 +26,17 @@ def in_the_examples(tmp_path, monkeypatch):
     monkeypatch.setenv("PATH", os.pathsep.join([str(tmp_path), str(Path(sys.executable).parent), os.environ["PATH"]]))
 
 
-def commands_under(heading):
-    guide = (ROOT / "docs/loadtest.md").read_text("utf-8")
-    section = guide.partition(f"# {heading}\n")[2].partition("\n##")[0]
-    return re.findall(r"(?m)^    (pyro-cluster .*)", section.replace("\\\n", ""))
+def commands_in(text):
+    return re.findall(r"(?m)^ *(pyro-cluster .*)", text.replace("\\\n", ""))
+
+
+def commands_under(page, heading):
+    text = (ROOT / "docs" / page).read_text("utf-8")
+    return commands_in(text.partition(f"# {heading}\n")[2].partition("\n##")[0])
+
+
+def commands_of(script):
+    return commands_in(Path(script).read_text("utf-8"))
 
 
 @contextlib.contextmanager
@@ -45,14 +52,14 @@ def report_of(process):
     return json.loads(process.communicate()[0])
 
 
-def run_recipe(heading):
-    (command,) = commands_under(heading)
+def run(command):
     with running(command) as process:
         return report_of(process)
 
 
 def test_only_the_shop_with_a_limit_sheds_the_spike():
-    without_limit, with_limit = commands_under("Test a traffic spike")
+    (without_limit,) = commands_under("operate/loadtest.md", "Test a traffic spike")
+    with_limit = without_limit.replace("python slow_shop.py", "python slow_shop.py 1")
     with running(without_limit) as first, running(with_limit) as second:
         queues, sheds = report_of(first), report_of(second)
     for report in queues, sheds:
@@ -66,12 +73,14 @@ def test_only_the_shop_with_a_limit_sheds_the_spike():
 
 
 def test_a_ramp_has_a_phase_for_each_step():
-    report = run_recipe("Ramp the rate up")
+    (command,) = commands_under("reference/loadtest.md", "Ramp the rate up")
+    report = run(command)
     assert [phase["name"] for phase in report["phases"]] == [f"{step}: {100 * step}/s" for step in range(1, 6)]
 
 
 def test_the_first_item_has_a_latency_of_its_own():
-    report = run_recipe("Limit the time to a stream's first item")
+    command, _ = commands_of("first_item_load.py")
+    report = run(command)
     p50 = {task["name"]: task["latency"]["p50_us"] for task in report["works"]}
     assert 0 < p50["first_item"] < p50["whole_stream"]
     assert report["total"]["errors"] == {}
@@ -91,7 +100,7 @@ def test_metrics_can_be_scraped_during_the_run(monkeypatch):
     with socket.create_server(("127.0.0.1", 0)) as free:
         port = free.getsockname()[1]
     monkeypatch.setenv("METRICS_PORT", str(port))
-    (command,) = commands_under("Watch a run in Prometheus")
+    (command,) = commands_of("live_metrics_load.py")
     with running(command) as process:
         while stories_at(port) < 60:  # more than the preflight and the warm-up have
             assert process.poll() is None, "the run has ended without metrics"
@@ -101,6 +110,7 @@ def test_metrics_can_be_scraped_during_the_run(monkeypatch):
 
 
 def test_an_open_loop_makes_an_exact_number_of_calls():
-    report = run_recipe("Make exactly N calls")
+    _, command = commands_of("first_item_load.py")
+    report = run(command)
     assert report["total"]["good"] == 30
     assert sum(task["ok"] for task in report["script"]["tasks"]) == 32  # the preflight tries both tasks
