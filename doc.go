@@ -20,7 +20,8 @@
 // Both read the same settings as the command line and the Python package, so a program runs unchanged on a laptop
 // and in a secured cluster.  The nodes are those of PCLUSTER_NS, or else of a context (docs/cli.md), or else
 // localhost:9090.  PCLUSTER_TLS_CA, PCLUSTER_TLS_CERT, PCLUSTER_TLS_KEY and PCLUSTER_SECRET_FILE name the
-// credentials, which are read again when their files change.  docs/go-reference.md lists all variables.
+// credentials, which are read again when their files change.  PCLUSTER_TIMEOUT replaces the default timeout
+// of 10 s.  [Serve] lists the variables of a server.
 //
 // # Other packages
 //
@@ -48,6 +49,6 @@
 //     add Prometheus and OpenTelemetry.
 //
 // The packages cluster, cluster/backups, fsm, naming/nameserver, events/broker, core/pipeline and
-// loadtest are parts of the product, whose API may change in any release.  The manual begins with a
-// server in docs/objects.md, and with a client in docs/go-clients.md.
+// loadtest are parts of the product, whose API may change in any release.  The manual for Go begins
+// in docs/go/calls.md.
 package pyrocluster

@@ -26,10 +26,11 @@ import (
 // The server takes its cluster and credentials from the environment, see the package comment.  It admits only the
 // callers that the nodes would admit, and applies the cluster's ACL.  These variables apply too:
 //
-//   - POD_IP is the address to listen on.  The default is that of the interface which leads to the nodes.
+//   - PYRO_HOST, or else POD_IP, is the address to listen on.  By default it is the interface that leads to the nodes.
 //   - PCLUSTER_SERVE_ADVERTISE is the host or host:port that callers get.
 //   - PCLUSTER_SERVE_HTTP_PORT is a port for /livez, /readyz and /metrics, which the servers of a process share.
-//     The metrics include those of Prometheus's default registry.
+//     /livez also succeeds while a replica loads its state.  /readyz succeeds while the nodes list each server as
+//     alive, standbys included.  The metrics include those of Prometheus's default registry.
 //   - PCLUSTER_SERVE_CLIENT_CERT=optional also admits clients without a certificate, if the nodes would.
 //   - PCLUSTER_SERVE_ACL=false turns the ACL off.
 //

@@ -41,6 +41,13 @@
 // for the two topics that store a replicated Go object of that name.  It also allows creating those
 // topics as replicas do, and purging what they no longer need, but not removing them.
 //
+// In those topics "^" precedes each capital letter of NAME, as in replica.^bank for Bank.  If NAME ends
+// with ".snapshots", its first topic counts as that of the shorter name, so its replicas need register,
+// publish, subscribe and remove for that topic.
+//
+// For the locks of a handover in an active/standby group, register for the group is enough.  Asking a
+// member's Pyro.Daemon about its objects through the router needs lookup for all names.
+//
 // Deny rules ("may not") take precedence over allow rules ("may") and over what those imply.  What no
 // rule allows is denied.
 package acl

@@ -18,7 +18,17 @@ import (
 // client's timeout ends first.
 //
 // Callers must be authenticated: give the server's [core.DaemonOptions] a ValidateHandshake from
-// [Guard.Authenticate], or from package auth.
+// [Guard.Authenticate], or from package auth.  Each object also needs [Guard.Intercept].  Without it,
+// everybody who can connect may call every method.  Apart from the checks of errors, a server looks like this:
+//
+//	files, err := certs.Open(certs.Options{Cert: "bank.pem", Key: "bank.key", CA: "ca.pem"})
+//	guard, err := acl.Follow(ctx, cluster.Names, acl.GuardOptions{})
+//	var d *core.Daemon
+//	validate, err := guard.Authenticate(ctx, func(id string) python.URI { return d.URI(id) })
+//	d, err = core.Listen("10.0.0.7:0", core.DaemonOptions{TLS: files.Server(), ValidateHandshake: validate})
+//	uri, err := d.Register("bank", bank, expose.Options{Intercept: guard.Intercept("bank")})
+//
+// If naming.Serve gets both parts of a guard, it leaves the checks to them.
 func Follow(ctx context.Context, ns *naming.Client, opts GuardOptions) (*Guard, error) {
 	ctx = naming.WithConsistency(ctx, naming.MaxAge(guard.PollInterval))
 	first, err := ns.Rules(ctx)

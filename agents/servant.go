@@ -16,7 +16,7 @@ import (
 )
 
 // Object returns the Pyro object through which programs send agents to the host and call them.
-// docs/agents.md lists its methods.
+// examples/agents/README.md shows how to use it.
 func (h *Host) Object() *expose.Servant {
 	id := expose.Param{Name: "agent"}
 	method := func(name, doc string, f func(context.Context, []any) (any, error), params ...expose.Param) expose.Method {

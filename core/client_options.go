@@ -90,7 +90,8 @@ type ProxyOptions struct {
 	Daemon *Daemon
 	// Plain disables multiplexing: each connection carries one call at a time, as in plain Pyro.
 	// Otherwise concurrent calls share one connection, if the server is of this project and the
-	// serializer is msgpack.
+	// serializer is msgpack.  The router relays such a connection without seeing its calls, so it
+	// applies --max-crashes, and moves a call after [Unavailable], only for a Plain proxy.
 	Plain bool
 	// IsolateCalls keeps calls from sharing a session instance, for programs that call on behalf
 	// of many users.  It implies Plain.  A connection is closed after one call, or at the end of

@@ -22,6 +22,6 @@
 // Package expose says what callers see of objects. Values, exceptions and serializers are in
 // package python, and Python's syntax for containers is in package container.
 //
-// DESIGN.md follows a call through the files, and lists each annotation of this project with its
-// bytes, for those who write a client in another language.
+// DESIGN.md follows a call through the files.  PROTOCOL.md specifies the messages and annotations,
+// for those who write a client in another language.
 package core

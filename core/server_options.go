@@ -34,16 +34,21 @@ type DaemonOptions struct {
 	MaxRate int
 	// MaxMemoryPerClient limits the total bytes of a client's large requests (32 KiB and more),
 	// from when they are read until their methods return.  Further requests are delayed.  Zero
-	// means 512 MiB. A single request may always have MaxMessageBytes.
+	// means 512 MiB. A single request may always have MaxMessageBytes.  A request counts in full
+	// before its data has arrived, so a stalled upload can delay the client's others for 30 s.
 	MaxMemoryPerClient int
 	// MaxCallsPerClient limits a client's concurrent calls on multiplexed connections, such as
 	// those of Go programs.  Requests for the next item of a stream count too.  Further calls are
 	// refused as not executed.  As many oneway calls may be in flight besides, and further ones wait.
-	// Zero means 16,384.
+	// Zero means 16,384.  A method that calls its own server can deadlock at this or another limit, so
+	// give such a call a timeout.
 	MaxCallsPerClient int
 	// CancelAbandoned ends the context of a method when its caller cancels the call or hangs up, and
 	// when the method has returned.  A call that is still queued then does not run.  Without it, the
 	// context ends only at the caller's deadline.
+	//
+	// Give background work [context.WithoutCancel].  A cancellation is delayed while the daemon does not
+	// read from the connection, as when the client has reached MaxRate.
 	//
 	// It never applies to oneway calls, or to methods whose outcomes are kept for a retry: those with
 	// the contract [expose.Once] or [expose.Numbered], such as the writes of replicated objects.  Nor
@@ -95,6 +100,10 @@ type DaemonOptions struct {
 	// Methods and attributes that are iterators (iter.Seq, iter.Seq2) are item streams for callers
 	// (Pyro5 docs, "Item streaming"). An iterator runs only while an item is asked for; it stops,
 	// and the context of its method ends, when the client closes the stream or is gone.
+	//
+	// If a method's declared result is any, its context has the call's deadline until the stream begins.
+	// A longer timeout that the method derives from it then never fires, so derive it inside the iterator.
+	// The same applies to the New function of a factory.
 	//
 	// StreamLifetime is the age at which item streams end.  Zero means never, as in Pyro5.
 	StreamLifetime time.Duration

@@ -16,14 +16,18 @@ import (
 type AnswerOptions struct {
 	// Dir is a directory that the servers of one machine share, so that the cache survives a crash:
 	// if one server is killed or paused, the others tell its clients the outcomes of their calls.
-	// Empty keeps the cache in process memory, which covers broken connections only.
+	// Empty keeps the cache in process memory, which covers broken connections only.  Use a file system
+	// in memory, such as /dev/shm, and let only the servers' user read the directory.  Each server takes
+	// 2 MB besides its replies, and the file of a dead server is removed after two minutes.
 	Dir string
 	// MaxBytes limits the cache's memory or file.  Zero means 64 MiB.  A full cache evicts its oldest
 	// replies, and a client that still asks for one gets an unknown outcome.  Calls are rejected
 	// before they run only if that makes no room.
 	MaxBytes int
 	// Keeper is the host:port of another process with the same directory, for clients that know no
-	// other member of the group (pyro-cluster keeper).
+	// other member of the group (pyro-cluster keeper).  A keeper does not ask the nodes who its
+	// clients are, so its --secret-file must have their secrets.  It accepts their server tokens only
+	// if this is its own address, and not a proxy's.  It cannot verify the tokens of a router or gateway.
 	Keeper string
 }
 

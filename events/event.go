@@ -17,9 +17,11 @@ const MaxEventBytes = protocol.MaxEventBytes
 // publish.
 const (
 	// TopicName, "$cluster.name", has an event for each name that is registered, tagged or removed.
+	// Its message has the keys action, revision, name, uri and tags.
 	TopicName = protocol.TopicName
 	// TopicMember, "$cluster.member", has an event for each node that joins or is removed, and for each
-	// member of a group that joins, leaves or is suspected.
+	// member of a group that joins, leaves, is suspected or is alive again. Its message has the keys
+	// action and revision, with node, name and address for a node, or group, member, uri and reason for a member.
 	TopicMember = protocol.TopicMember
 )
 

@@ -13,6 +13,9 @@ type Requeued struct {
 // no other. Each comes once, with its message, ID and Key, and with fresh attempts. The letters stay
 // in their topic. Repeating or interrupting the call neither duplicates nor loses a job.
 //
+// A job is requeued from its letter, so retention may already have dropped the original event. The
+// dead-letter topic cannot be purged or removed until the requeued jobs are done.
+//
 // Unless id is empty, it selects the letter that has this ID, or the letters of the job that has it.
 //
 // Stored data: letters that releases before 0.6 have written are requeued only by their ID, since a

@@ -101,6 +101,7 @@ type Options struct {
 	//
 	// Nodes do not count, nor members that were stopping, answer right afterwards, or may have been
 	// dead before.  The last includes all members if Proxy.Dial returns no [syscall.Conn].
+	// With a limit of 1, one crash fails all calls in flight on that member, and slow calls are not hedged.
 	MaxCrashes int
 	// Proxy are the options for the connection to each member.
 	Proxy core.ProxyOptions

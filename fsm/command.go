@@ -197,6 +197,9 @@ const (
 // Besides KindAddTopic, format 9 allows a new kind of record in the logs of replicated objects.
 // It also changes which segments a size limit drops, see sparingFormat.  Besides KindReport, format 10
 // remembers more ids of events, see olderIDsFormat, and allows more drains, see standbyFormat.
+//
+// Stored data: release 0.1 wrote format 0, 0.2 format 3, 0.3 format 4, 0.4 format 6, 0.5 format 7,
+// 0.6 and 0.7 format 8, and 0.8 to 0.10 format 9.
 const Format = 10
 
 // MinFormat is the lowest format with which the services of a node work.  The state machine itself

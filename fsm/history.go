@@ -22,7 +22,8 @@ var ErrForgotten = errors.New("fsm: the history does not go back that far")
 // is no longer in the history, the error is [ErrForgotten]: read the state instead, and continue
 // from [View.Revision].
 //
-// The history retains the latest 50,000 changes, for at most 30 days.
+// The history retains the latest 50,000 changes, for at most 30 days.  It has no limit in bytes, so
+// each version of a name's tags takes memory on every node until then.
 func (v *View) Since(revision uint64) ([]Change, error) {
 	// Stored data: a state of format 0 has no history.
 	if v.format == 0 || revision < v.history.floor {

@@ -15,7 +15,8 @@
 //	GET  /pyro/NAME/$openapi          a description of the object for tools (OpenAPI 3.1)
 //
 // Item streams arrive while their method runs, and results can be tables for spreadsheets.
-// docs/gateway.md describes all of it, and lists the differences from Pyro5's gateway.
+// docs/gateway.md has the details.  Besides the differences that it lists, /pyro redirects to /pyro/,
+// and lookups are cached, so a name that has moved lags briefly.
 //
 // A [Gateway] is an http.Handler.  Every node serves one; programs can serve their own:
 //
@@ -24,6 +25,9 @@
 //	g, err := gateway.New(names, gateway.Options{})
 //	...
 //	err = http.ListenAndServe("localhost:8080", g)
+//
+// A float parameter accepts the strings "NaN", "Infinity" and "-Infinity".  A client may choose its
+// correlation id, a UUID, in the header X-Pyro-Correlation-Id.
 //
 // If an object has per-session instances, each request gets its own instance.
 //

@@ -18,7 +18,9 @@ import (
 // is refused if they differ from the group's.
 //
 // The group's contract is stored as one of its tags.  That needs no new log format, is included in
-// backups and exports, and ends with the group.
+// backups and exports, and ends with the group.  If an operator clears that tag, the next server to
+// join sets it anew.  Nothing is checked if all other members are dead, or if the server declares no
+// contracts, or joins by the tag "group:NAME", as stock servers do.
 
 // newContractVariable sets [JoinOptions].NewContract for [Serve].  The version that a rollback
 // starts was built before the contract changed, so its code cannot ask for that.

@@ -20,6 +20,7 @@ const (
 )
 
 // watchMemory warns when the process nears its container's limit of memory, until stop is called.
+// Garbage counts as used until Go returns it to the system, so GOMEMLIMIT should be below 80 % of the limit.
 // root is the root directory.
 func watchMemory(ctx context.Context, root fs.FS, logger *slog.Logger) (stop func()) {
 	isSimulated := host.From(ctx) != nil

@@ -41,6 +41,10 @@ type Options struct {
 	// are expensive.  One replica runs the calls, and the others receive the state after each
 	// change, so it should be small.  When the active replica dies, callers wait until the name
 	// server has noticed.  An object that is stored in one mode cannot be served in the other.
+	//
+	// Without Atomic, a call that leaves a state that cannot be saved undoes its whole batch, whose calls
+	// then run again one by one.  In a handover, a call that outlasts ShutdownTimeout by about 6 s is not
+	// saved, and runs again at the successor.  The one-way calls that were queued behind it are lost.
 	Primary bool
 	// Atomic undoes a call that returns an error, panics, or whose result or changes cannot be encoded.
 	// It needs Primary.  A retry of that call gets the same error.  Each call then costs a snapshot, and
@@ -80,6 +84,14 @@ const (
 // lack calls that the replica has run.  In both cases restart the program, which resyncs it.
 // Serve also fails if the object's topics were removed, if it is stored in the other mode, and if
 // Restore does not reproduce a snapshot, see [Object].
+//
+// # Calls
+//
+// The context of a call that changes the object is never cancelled, and lacks the values that Object.Intercept
+// has added.  A result may share memory with the state.  Calls to different objects are not ordered.
+//
+// The replicas deduplicate a client's retries until an hour after its last call, and keep up to 64 MiB of results
+// for that.  They refuse retries beyond these limits.  A replica needs memory for two copies of its snapshot.
 //
 // # The state
 //

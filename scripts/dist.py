@@ -1,6 +1,7 @@
 """Builds all files of a release into bin/dist/VERSION. "make dist" runs it.
 
 The usual targets run in a copy of the work tree that has the release's version, so the checkout never changes.
+WHEELS selects the platforms of the wheels and archives, and PACKAGES_ARCH those of the packages and images.
 """
 
 import argparse

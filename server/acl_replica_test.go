@@ -86,7 +86,7 @@ func TestRegisterIsAllThatAReplicaNeeds(t *testing.T) {
 			wantDenied(t, "creating another object's log", topics.CreateTopic(ctx, "replica.tally", events.TopicOptions{Settings: events.ObjectLog}))
 			wantDenied(t, "registering the log's name", clientOf(t, n.node, as).Register(ctx, log, n.object, naming.RegisterOptions{}))
 
-			// This is the rule of docs/rights.md.
+			// These are the deny rules of docs/operate/access.md.
 			n.grantNobody(`may: register, may not: ["publish:replica.*", "subscribe:replica.*"]`)
 			for _, topic := range []string{log, log + ".snapshots"} {
 				_, err = topics.Read(ctx, topic, 1)

@@ -12,6 +12,11 @@
 // pyro-cluster.  The program's own spans become parents and children as usual, since they share the
 // same contexts.
 //
-// Names and attributes follow OpenTelemetry's semantic conventions for RPC.  docs/tracing.md lists
-// them.  Nothing here is global: neither the provider nor the propagator of package otel is used.
+// Names and attributes follow OpenTelemetry's semantic conventions for RPC.  A span is named
+// "object/method".  It has rpc.system.name ("pyro"), rpc.method, rpc.status_code ("ok", "executed",
+// "not executed" or "unknown"), error.type, and the address and port of the other end.  A group proxy
+// makes an internal span, with a client span for each attempt.  Stream items belong to the call that
+// opened the stream.  Pass a method's context to the calls that it makes.
+//
+// Nothing here is global: neither the provider nor the propagator of package otel is used.
 package tracing

@@ -78,7 +78,8 @@ func About() Info {
 func Load(out any) { mustRead(state(), out) }
 
 // Save checkpoints a state.  If the host dies, the agent restarts from it at another host.  Without
-// Save it would restart from the state that it arrived with.
+// Save it would restart from the state that it arrived with.  After Save, a restarted agent does not
+// get the call that had woken it again.
 func Save(v any) error {
 	_, err := answer(save(encode(v)))
 	return err
@@ -111,7 +112,7 @@ func GoTo(site string, v any) error {
 
 // Stay suspends the agent at this host.  It restarts with the state v when it is called
 // ([Info].Called), or after wake unless that is 0 or -1.  Any other negative wake is overdue, so the
-// agent restarts at once.
+// agent restarts at once.  Prefer Stay to sleeping, which occupies one of the host's concurrent visits.
 func Stay(v any, wake time.Duration) {
 	_, err := answer(stay(encode(v), wakeMillis(wake)))
 	fail(err)

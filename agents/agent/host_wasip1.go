@@ -1,6 +1,6 @@
 package agent
 
-// The functions of the host.  docs/agents.md describes them.
+// The functions of the host.  examples/agents/README.md describes them.
 
 //go:wasmimport pyro_cluster about
 func about() int32

@@ -33,7 +33,10 @@ should take a context as its first parameter. With --pyi, gen also writes Python
   //pyro:name NAME     callers use this name instead of the Go name in snake_case
   //pyro:keywords      the proxy sends the arguments as keyword arguments
 
-See docs/gen.md.`,
+Methods and parameters get snake_case names. A last parameter of type python.Kwargs takes any keywords, and several results form a tuple. A
+method whose only result is an iter.Seq2[T, error] is a stream. The output is deterministic, and gen overwrites only files that it has written.
+
+See docs/go/calls.md#generate-typed-proxies.`,
 		Example: `  pyro-cluster gen --type Calculator
   pyro-cluster gen --type Calculator --out proxy.go --pyi stubs/calculator.pyi ./calculator
   //go:generate pyro-cluster gen --type Calculator`,

@@ -464,7 +464,7 @@ already running and declares contracts for its methods.`,
 	cmd.Flags().StringVar(&opts.Zone, "zone", "", "`zone` in which the server runs")
 	cmd.Flags().IntVar(&opts.Weight, "weight", 1, "the member's share of the calls, relative to the other members")
 	cmd.Flags().BoolVar(&opts.NewContract, "new-contract", false, "replace the group's contracts with this server's contracts")
-	cmd.Flags().Var(env.Choice(&style, "all", "primary"), "style", "which members get calls: all of them, or only the primary (active/standby); see docs/stock-replicas.md")
+	cmd.Flags().Var(env.Choice(&style, "all", "primary"), "style", "which members get calls: all of them, or only the primary (active/standby); see docs/pyro/services.md#run-activestandby")
 	return cmd
 }
 

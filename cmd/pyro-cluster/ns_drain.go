@@ -19,7 +19,7 @@ func newNSDrain(e *env.Env) *cobra.Command {
 		Use:   "drain GROUP MEMBER",
 		Short: "Take a member of an object group out of service",
 		Long: `drain takes a member out of service until you run "ns resume".  MEMBER is an id, a URI or host:port.  The server keeps running and finishes its current calls.  It gets
-new calls only if all members in service are dead.  The member stays drained if it restarts with the same id.  The last ready member cannot be drained.`,
+new calls only if all members in service are dead.  The member stays drained if it restarts with the same id within a day.  The last ready member cannot be drained.`,
 		Example: "  pyro-cluster ns drain bank PYRO:bank@10.0.0.7:7000",
 		Args:    env.Exactly("GROUP", "MEMBER"),
 		RunE:    setDrained(e, true, "is out of service"),

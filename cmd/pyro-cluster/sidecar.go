@@ -46,7 +46,7 @@ state.  Each later sidecar overwrites its own server's state with the object's. 
 server seems to have data of its own, which means that its state is larger than the state that the object was created with.  --overwrite turns
 this check off.
 
-With --state, the sidecar also waits for its server's running calls at shutdown.  To change the object later, use "pyro-cluster replicate".
+With --state, the sidecar needs the permission lock:NAME.members. It also waits for its server's running calls at shutdown.  To change the object later, use "pyro-cluster replicate".
 
 /readyz returns 200 while the nodes can reach the server and, with --state, the server is in sync.  Otherwise it returns 503 with the reason, which is also logged.`,
 		Example: `  pyro-cluster sidecar greeter PYRO:greeter@10.0.0.7:7000 --http-port 8080

@@ -41,7 +41,8 @@ type PasswordOptions struct {
 	// File has a line NAME:HASH for each user.  Empty lines and lines that begin with # are
 	// ignored.  Hashes are those of [HashPassword] and Python's passlib.hash.pbkdf2_sha256.  A
 	// change of the file applies to the next client.  While it is unreadable, the previous content
-	// stays valid.  Once it has only comments, nobody is admitted.
+	// stays valid.  Once it has only comments, nobody is admitted.  examples/guides/password_line.py
+	// prints a line.
 	File string
 	// Logger gets the errors of reloading the file.  Nil discards them.
 	Logger *slog.Logger

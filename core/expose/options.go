@@ -20,6 +20,7 @@ import (
 // whole process when a map is written while it is read.
 type Options struct {
 	// Names maps names of Go methods to the names under which they are called; "" or "-" hides one.
+	// Use it for the plural of an acronym, since IDs would be called i_ds.
 	Names map[string]string
 	// Params names the parameters of methods, by exposed name, so that callers can use keywords:
 	// {"deposit": {"account", "amount"}}.
@@ -39,6 +40,10 @@ type Options struct {
 	// late transaction fail.  A method that raised an exception has recorded no id, so it may run
 	// again.  Oneway calls, and calls of clients that send no ids, have none.  An error means that
 	// the outcome is unknown for now, and the client asks again.
+	//
+	// In SQL, make the id the primary key, and let Outcome insert it with ON CONFLICT DO NOTHING
+	// before it reads the result.  Keep each row until the call's deadline has passed and no hung
+	// server can still commit the call, or the call may run twice.
 	Outcome func(ctx context.Context, call string) (result any, ran bool, err error)
 	// Docs holds the docstrings of methods, by exposed name (see [Details]).
 	Docs map[string]string

@@ -29,6 +29,9 @@ import "time"
 //	registered class  its Go type                 its Go type ([RegisterClass])
 //	other class       ClassDict                   ClassDict
 //
+// An encoding.TextMarshaler is written as text, and a time.Duration as seconds.  Functions, channels
+// and structs without exported fields are errors.
+//
 // Sets and tuples become lists in json and msgpack; serpent turns bytes into a dict of base64 text,
 // which [Convert] undoes when a []byte is asked for.
 //

@@ -6,8 +6,8 @@
 #     sudo -u pyro-cluster pyro-cluster config check
 #     sudo systemctl restart pyro-cluster
 #
-# As it is, this node is a cluster of its own, for programs on this machine. docs/install.md says how
-# three machines become one cluster: https://github.com/pyro-cluster/pyro-cluster/blob/main/docs/install.md
+# As it is, this node is a cluster of its own, for programs on this machine. docs/operate/deploy.md says how
+# three machines become one cluster: https://github.com/pyro-cluster/pyro-cluster/blob/main/docs/operate/deploy.md
 
 data-dir: /var/lib/pyro-cluster/node
 

@@ -245,7 +245,7 @@ groups:
           summary: "{{ $labels.instance }} uses most of its file descriptors"
           description: Raise the limit (ulimit -n, LimitNOFILE); a connection takes one.
 
-  # The conditions of "pyro-cluster cluster status" for which no alert above fires, see docs/status.md.
+  # The conditions of "pyro-cluster cluster status" for which no alert above fires, see docs/reference/alerts.md.
   - name: pyro-cluster-conditions
     rules:
       - alert: PyroObjectDown

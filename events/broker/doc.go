@@ -13,8 +13,10 @@
 //
 // A callback is any Pyro object with a method event, as stock Python programs have. Its subscription
 // is part of the replicated state: one node owns it and delivers, and another takes over when that
-// node fails. A stream belongs to a client that long-polls for events, and that opens a new stream at
-// another node when its node fails.
+// node fails (live_fence.go, live_handover.go).
+//
+// A stream belongs to a client that long-polls for events, and that opens a new stream at another
+// node when its node fails.
 //
 // # Live events
 //

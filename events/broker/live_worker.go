@@ -302,7 +302,8 @@ func (w *worker) hasWork() bool {
 }
 
 // giveUp records a failure. It ends the subscription if the callback has failed for too long, and reports
-// whether it did.
+// whether it did. A callback may only be busy, so it stays for as long as its port accepts connections,
+// also if that is the port of a proxy whose server is dead.
 func (w *worker) giveUp(cause error) bool {
 	if w.failingSince.IsZero() {
 		w.failingSince = time.Now()

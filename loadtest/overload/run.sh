@@ -1,5 +1,5 @@
 #!/bin/sh
-# Measures an overload curve of docs/performance.md: one node and three servers on loopback, whose method
+# Measures an overload curve of loadtest/bench/README.md: one node and three servers on loopback, whose method
 # sleeps for 20 ms.  Further arguments go to "loadtest capacity".  The node uses four ports from PORT on.
 set -eu
 case ${1-} in

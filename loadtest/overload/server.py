@@ -1,4 +1,4 @@
-"""The Python server of the overload curves in docs/performance.md, which run.sh measures.
+"""The Python server of the overload curves in loadtest/bench/README.md, which run.sh measures.
 
 It runs one call at a time, which sleeps for 20 ms.
 """

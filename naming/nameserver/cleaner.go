@@ -28,7 +28,8 @@ const (
 //
 // As in Pyro5, a name counts as alive if its address accepts a connection, so a server may be too
 // busy to answer.  Names without an address stay, and so do names that are registered again in the
-// meantime.
+// meantime.  A dead server's name therefore stays while a proxy accepts connections for it.  A name also
+// stays while DNS neither resolves nor denies its host, whereas NXDOMAIN counts as unreachable.
 type Cleaner struct {
 	Store  Store
 	Leader Leadership        // only the leader cleans

@@ -154,6 +154,9 @@ class Unavailable(Exception):
     `NotExecuted` with the code `"unavailable"`. A call by key or in a session stays with its member, and fails in that
     way at once. In a replicated object and in a generator's body, this is an ordinary exception.
 
+    A one-way call that raises it is lost. A stock client gets a `TimeoutError`, as after an overload. In a batch, it
+    counts only for the first call, and in an interceptor only if the method has not run.
+
     Example:
         ```python
         def order(self, item: str) -> None:

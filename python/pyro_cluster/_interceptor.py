@@ -22,7 +22,8 @@ class Invocation:
     An interceptor is a function that takes an `Invocation` and returns a context manager, which surrounds the call.
     `connect`, `serve` and their asyncio twins take a list of them. An interceptor can refuse a call by raising, and can
     replace an exception. It cannot suppress an exception, or replace the result. It should only read the arguments, since
-    a change to them may reach the method: see `docs/python-reference.md#interceptors`.
+    a change to them may reach the method. At a server, it runs in a thread after the call was admitted. If the method
+    returns an iterator, it stays entered until that iterator ends.
 
     Attributes:
         name: The name of the object.

@@ -48,6 +48,9 @@ class LocalReplica[T]:
     nodes would commit stays in memory. The object is served from the constructor until `close`, or until the end of a
     `with` block. `docs/testing.md` is the guide, and says what only a real cluster checks.
 
+    A method that calls the same replica waits for ever. A method that calls `connect` reaches the real cluster that
+    your settings name. All changes and events stay in memory, so this class does not suit millions of calls.
+
     Args:
         obj: The instance that you would pass to `serve`. Calls run on a copy.
         state: The path of a file that `pyro-cluster replicate state --file` or `save` has written. It is only read.

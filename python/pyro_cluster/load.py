@@ -69,6 +69,7 @@ def task[F: _TaskFunction](
     If the function has a parameter, it gets a `random.Random` that follows `--seed`. If it returns, the task is *ok*.
     If an `assert` in it fails, the service has given a wrong answer, which fails the run. Any other exception is an
     error, unless it is expected. The report and the SLO know the task by the name of the function.
+    For a failed `assert`, the report gives a seed, and `random.Random(seed)` repeats that run's input.
 
     A task must read the remote streams that it opens. If it returns one from which it has requested no item, the load
     tester closes the stream and warns, because the server has not run the generator.
@@ -77,7 +78,8 @@ def task[F: _TaskFunction](
         function: The function, if the decorator is used without parentheses.
         weight: The task's share of the load, relative to the other tasks.
         expected: The exceptions that are right answers, such as a refusal for lack of funds. They count as answered in
-            rates and latencies, and have a count of their own.
+            rates and latencies, and have a count of their own. A `TimeoutError` that is also a `NotExecuted`, as from
+            a lock request that no node answers, is always an error.
 
     Returns:
         The function itself, so that tests and other tasks can call it.

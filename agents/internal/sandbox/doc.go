@@ -3,7 +3,7 @@
 //
 // A module is a WASI preview 1 command.  It has clocks, random numbers, and a standard output and
 // error that go to a log.  It has no files, network, arguments or environment.  For everything else
-// it calls the functions of the import module "pyro_cluster", which docs/agents.md describes.
+// it calls the functions of the import module "pyro_cluster", which examples/agents/README.md describes.
 //
 // There are two kinds of [Runner].  A [Sandbox] runs modules in this process, where each gets as
 // much CPU as any goroutine.  A [Process] runs them in a child process, where a module that

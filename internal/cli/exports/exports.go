@@ -161,7 +161,11 @@ func ImportCommand(e *env.Env) *cobra.Command {
 Existing names and groups are left unchanged unless you pass --force, so an import is safe to repeat.  Without --force, the exit code is 1 if an
 existing name or group differs from the file.  Names and members with a lease are skipped, because their servers register them.
 
-A group may have members that are not in the file.  That alone does not count as a difference, and the group keeps them, even with --force.`,
+A group may have members that are not in the file.  That alone does not count as a difference, and the group keeps them, even with --force.
+To replace a group, remove it first.
+
+When the import creates an active/standby group, its first member in the file becomes the active one.  An export lists the active member first,
+so keep the order of its lines.  If the active member had a lease, check the result with "pyro-cluster ns members".`,
 		Example: `  pyro-cluster ns import names.jsonl
   pyro-cluster ns import names.sqlite`,
 		Args: env.Exactly("FILE"),

@@ -12,7 +12,8 @@ import (
 	"strings"
 )
 
-// stubWriter prints the Python file.
+// stubWriter prints the Python file: a Protocol for the interface, and a TypedDict for each struct.  The hints
+// describe values as they arrive in Python, where a nil map is None.
 type stubWriter struct {
 	s       *service
 	imports map[string]bool // the modules to import

@@ -1,4 +1,7 @@
 // Package otlp exports the program's spans to an OpenTelemetry collector, by OTLP over HTTP.
+//
+// It reads OpenTelemetry's standard variables.  --otlp takes precedence over their endpoint and over
+// OTEL_TRACES_EXPORTER, but OTEL_SDK_DISABLED turns tracing off even then.
 package otlp
 
 import (

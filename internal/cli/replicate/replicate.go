@@ -51,6 +51,8 @@ docs/stock-replicas.md.
 A new object is in primary mode: one member runs each call, and the nodes commit the resulting state.  With --mode active, every member runs
 every call, so the class must be deterministic: it must not use the clock, random numbers or files.
 
+If the nodes do not run on Linux, set PYRO_SOCK_NODELAY=true for the servers. Otherwise each batch of calls waits for a delayed TCP ACK.
+
 The members of a new object must all have the same state, unless --from names the member whose state to use.  The command returns when the
 members are in sync.  To change the members later, run replicate again with the same NAME.  To change the mode, run it again with --mode.`,
 		Example: `  pyro-cluster replicate bank --state get_state,set_state PYRO:bank@h1:7000 PYRO:bank@h2:7000 PYRO:bank@h3:7000

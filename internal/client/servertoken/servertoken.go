@@ -3,6 +3,9 @@
 //
 // It travels with a resumption key, which is the same for all connections of one process and user
 // to that URI.  While no node answers, a server recognizes its earlier clients by it.
+//
+// The secret must be random, because a server could test guesses against a token.  Without TLS, an
+// eavesdropper can replay a token once at each node, and a resumption key while the nodes are down.
 package servertoken
 
 import (

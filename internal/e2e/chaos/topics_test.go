@@ -420,7 +420,7 @@ func (l *eventLedger) evaluateOne(t *testing.T, who string, deliveries []deliver
 		newest = max(newest, d.Number)
 	}
 	t.Logf("%s: %d events, %d of them again before they were acknowledged", who, len(seen), again)
-	if who == "callback" && again > 20*faults { // as docs/events.md says
+	if who == "callback" && again > 20*faults { // as docs/pyro/services.md says
 		t.Errorf("%s: got %d events again, want 20 at most for each of %d faults", who, again, faults)
 	}
 }

@@ -294,7 +294,7 @@ func TestGatewayKey(t *testing.T) {
 }
 
 // BenchmarkGateway calls a method of a Python object through Pyro5's gateway and through ours, in
-// turns, so that both have the same machine at the same time.  docs/gateway.md has the figures.
+// turns, so that both have the same machine at the same time.
 func BenchmarkGateway(b *testing.B) {
 	n := startNode(b)
 	start(b, nil, "web.py", n.host, n.port).expect(b, "uri")

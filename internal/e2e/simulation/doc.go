@@ -43,7 +43,7 @@
 // of bbolt or within raft's snapshot store, the kernel's sockets, and Python.
 //
 // Connections from nodes to the members of replicated objects break, but never deliver late: a stock
-// server cannot refuse the late request of a deposed leader (docs/state-reference.md).
+// server cannot refuse the late request of a deposed leader (docs/pyro/services.md).
 //
 // A goroutine that waits for a [sync.Mutex] stops simulated time.  A lock that is held across I/O
 // must therefore be one of package chanlock.  The simulation prints all stacks when time stands still.

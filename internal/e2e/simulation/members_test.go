@@ -33,7 +33,7 @@ func (o *object) lock() (unlock func()) {
 }
 
 // Add is slow at times, in every other schedule.  A slow call that outlasts a resync would corrupt a stock
-// server, which docs/state-reference.md names as a limit.  Here it ends its connection, as in the Python package.
+// server, which docs/pyro/services.md names as a limit.  Here it ends its connection, as in the Python package.
 func (o *object) Add(id string, n int) (int, error) {
 	w := o.member.w
 	if o.member.object == string(conductor.ModePrimary) {

@@ -75,6 +75,7 @@ const (
 // Log appends records to a file, asynchronously.  It is safe for concurrent use.
 //
 // If a program such as logrotate moves the file away, the log continues the chain in a new file.
+// If that happens while the node is down, a new chain begins, and the two must be verified separately.
 type Log struct {
 	path        string
 	lastWritten time.Time // of the file's last line before this start

@@ -32,6 +32,10 @@ type stateScan struct {
 // scanState walks over a state in marshal's format (CPython, Python/marshal.c) without building its
 // values, which would take up to 64 times the memory.  Unlike [python.Marshal] it sees references,
 // and so which containers are in two places.
+//
+// Some changes go undetected.  A bytearray or a memoryview is restored as bytes.  A whole state that is a
+// UUID, an array or an object with __getstate__ is restored as a string, a list or a dict.  The order of sets
+// may change.
 func scanState(state *pipeline.Reply) (stateScan, error) {
 	data, serializer := state.Payload()
 	if serializer != (python.Marshal{}).ID() {

@@ -1,5 +1,6 @@
 // Command faults counts the calls that fail or are late when one of three servers gets a fault, in
-// pyro-cluster and in gRPC.  It prints the first table of docs/performance.md, which has the method.
+// pyro-cluster and in gRPC.  It prints the first table of docs/reference/performance.md.
+// loadtest/bench/README.md has the method.
 //
 // This program schedules the calls, injects the faults and counts.  The servers and the client are
 // child processes: this program again for Go, and python/bench/faults.py for Python.

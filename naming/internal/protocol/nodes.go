@@ -41,7 +41,7 @@ type NodeHealth struct {
 
 // Condition is a fault, detected by a node, that blocks calls, events or the saving of state.
 type Condition struct {
-	// Kind is the label "condition" of the metric pyro_problems; docs/status.md lists the values.
+	// Kind is the label "condition" of the metric pyro_problems; docs/reference/alerts.md lists the values.
 	Kind string `json:"kind" pyro:"kind"`
 	Node string `json:"node" pyro:"node"` // id of the node that has found it
 	// Object, Topic and Subscription name what is stuck.  All are empty if that is the node.

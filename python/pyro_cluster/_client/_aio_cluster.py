@@ -354,6 +354,8 @@ class Cluster:
     async def list(self, prefix: str = "", *, regex: str = "", tag: str = "") -> dict[str, str]:
         """List all names, or those that one filter selects.
 
+        The whole list comes in one message, so use a filter if there are very many names.
+
         Args:
             prefix: Selects the names that begin with this text. By default it selects all.
             regex: Selects the names that match this regular expression. By default there is no such filter.
@@ -395,7 +397,7 @@ class Cluster:
         await _names.register(self._client, name, uri, tags, safe, lease.id if lease else None)
 
     async def remove(self, name: str) -> bool:
-        """Remove a name.
+        """Remove a name, or a group with all its members. Members whose servers still run then join again.
 
         Args:
             name: The name to remove. An unknown name is no error.
@@ -435,7 +437,8 @@ class Cluster:
             name: Selects the changes of this name or group. By default there is no such filter.
             prefix: Selects the names that begin with this text. By default there is no such filter.
             tag: Selects the names that have this tag. By default there is no such filter.
-            after: The revision after which the changes begin. By default they begin when the watch does.
+            after: The revision after which the changes begin. Discard a stored revision when the cluster is set up
+                anew, or the watch skips all changes up to that number. By default they begin when the watch does.
 
         Returns:
             A stream of `Change`, which ends only when it or the cluster is closed.
@@ -467,8 +470,10 @@ class Cluster:
 
         Args:
             topic: The name of the topic, of 1 to 255 bytes.
-            retention: Seconds for which an event is kept. By default its age is not limited.
-            max_bytes: The size in bytes up to which events are kept. By default the size is not limited.
+            retention: Seconds for which an event is kept. It can stay up to a sixteenth longer. By default its age is
+                not limited.
+            max_bytes: The size in bytes up to which events are kept. The nodes drop whole files of events, so the topic
+                can be up to about 8 MiB smaller or larger. By default the size is not limited.
             max_events: The number of events that are kept. By default the number is not limited.
             replace: Whether to replace all limits of an existing topic. A limit that you leave out is then removed, and
                 a lower one drops events at once. By default its limits stay.

@@ -134,7 +134,7 @@ class Connection:
         self, object_id: str, value: object, deadline: float, token: bytes = b"", flags: int = 0
     ) -> None:
         payload = self.serializer.dumps({"handshake": value, "object": object_id})
-        # ABILITIES asks for the annotations of core/DESIGN.md.
+        # ABILITIES asks for the annotations of core/PROTOCOL.md.
         abilities = bytes([_annotations.TAKES_DRAIN_NOTICES | flags])
         annotations = {_annotations.ABILITIES: abilities, _annotations.NO_SESSION: b"", _annotations.PACKED: b""}
         if token:

@@ -1,4 +1,13 @@
-"""What a failure to connect shows about a server."""
+"""What a failure to connect shows about a server.
+
+These cases are misjudged on purpose, because the client cannot tell them from others:
+
+- A frozen server behind a firewall that rejects connections looks like one that drains, and does not count as silent.
+- While the client lacks the files, ports or memory for a probe, no server counts as silent. Outside a session, an
+  overdue repeatable call may still be hedged over an idle connection.
+- A stock server sends no drain notices, so a long repeatable call may start at a second member while it drains. Behind
+  a TCP proxy, which hides its closed port, it also counts as silent.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""The session of a ``with`` block. A stock Pyro5 class has one instance per connection."""
+"""The session of a ``with`` block. A stock Pyro5 class has one instance per connection.
+
+A block keeps its connection even if the server leaves the group. Its calls take turns, so a call that waits for another
+must be made outside the block. In ``with proxy as bound``, only ``bound`` carries the session into other threads
+and tasks.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The ids of the annotations that this package sends or reads. core/DESIGN.md specifies their data.
+"""The ids of the annotations that this package sends or reads. core/PROTOCOL.md specifies their data.
 
 The names are those of the Go code, where it has one. An *offer* is an empty annotation in the answer to a handshake,
 by which a server announces that it understands the same annotation in calls.

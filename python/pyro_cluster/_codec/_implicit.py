@@ -2,6 +2,10 @@
 
 They must agree with stock Pyro5 and with peers of release 0.10, which ignore them. So a value that arrives equal by
 Pyro's rules travels by those rules, and only another value gets its wire form.
+
+A result is refused for the lack of a hint only if the caller has this package. Other callers get Pyro's conversions.
+The server cannot tell a string from a wire form, so a ``Decimal`` arrives as a string if the server's hint does not
+name it, and the proxy has no class.
 """
 
 from __future__ import annotations

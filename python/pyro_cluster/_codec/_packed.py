@@ -2,6 +2,9 @@
 
 msgspec reads them, because it is faster. It also writes those that have only scalars, lists and dicts. msgpack's own
 library writes the others, because it can tell tuples from lists.
+
+A message goes by serpent instead if it has an enum, another subclass or instance, an integer above 64 bits, a key other
+than str, int or bool, or about 32 levels of nesting. So do exceptions, events, routed calls and calls in active mode.
 """
 
 from __future__ import annotations

@@ -31,6 +31,10 @@ def atomic(target: Any) -> Any:
     are marked or not. A rollback undoes only the state of the object, and not what the method did to files, databases
     or other objects. `docs/state.md` is the guide.
 
+    A call is also rolled back if an interceptor raises after the method has returned, or if its result cannot be
+    encoded. A rollback loads the object anew, so `__setstate__` runs, and a thread that has kept `self` is left with an
+    old copy. Changes inside attributes that `__getstate__` omits are not undone.
+
     Args:
         target: `False`, a method, or a class. On a class the mark applies to all methods and setters of properties,
             including those that the class inherits and those of its subclasses. The mark of a method overrides that of

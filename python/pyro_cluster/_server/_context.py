@@ -150,6 +150,9 @@ def current_call() -> CallInfo:
     started does not, since it may belong to a pool that works for later calls. Pass such a thread the values that it
     needs.
 
+    The calls that the method makes do not carry the annotations that it has received, which may be credentials. To pass
+    one on, set it again, as in `current_context.annotations["AUTH"] = bytes(current_context.annotations["AUTH"])`.
+
     Returns:
         The call, with its id, its caller and its remaining time.
 

@@ -55,7 +55,14 @@ def typed(cls: type | bool) -> Any:
 
     `@pc.typed` checks the hints when the class is defined. It also checks built-in values, so that `"5"` or `None` for
     an `int` raises `InvalidArgument` in the caller, and the method does not run. Only remote calls are checked.
-    A default such as `Field(False)` means its value in local calls too.
+    A default such as `Field(False)` means its value in local calls too. A value without a hint travels as plain data.
+    If you add the decorator to a running service, callers without the hints get plain data from then on, such as a
+    list for a set.
+
+    Interceptors see the plain data, and the arguments of exceptions are not converted. The hint of `*args` or
+    `**kwargs` applies to each argument, and `Unpack` of a `TypedDict` gives each keyword its own hint. On a field of a
+    record that is not a pydantic model, a pydantic serializer is ignored if this package can convert the field's type
+    itself. That field's before, plain and wrap validators are then ignored too.
 
     `@pc.typed(False)` is for a class that needs Pyro's converters or callbacks, or has hints that cannot be served.
     Its values travel by Pyro's rules, so that a `Decimal` arrives as a string.

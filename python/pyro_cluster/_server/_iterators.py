@@ -1,4 +1,9 @@
-"""The iterators that methods have returned, and that clients read item by item."""
+"""The iterators that methods have returned, and that clients read item by item.
+
+An unfinished iterator of a stock proxy connects to its server when it is garbage-collected. If that happens in the
+server's own process, in the thread that accepts connections, it blocks all servers there. Closing the iterator, as with
+``contextlib.closing``, prevents that.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""The option ``max_concurrency_of``: checks it, and makes a queue for each of its entries."""
+"""The option ``max_concurrency_of``: checks it, and makes a queue for each of its entries.
+
+A stream keeps its place until its cleanup has ended. If its client stays connected and stops reading, only
+``PYRO_ITER_STREAM_LIFETIME`` frees the place. So a caller that opens more streams than there are places blocks itself.
+An open stream is no running call for the status, which reports a server as hung if streams make it refuse every call.
+"""
 
 from __future__ import annotations
 

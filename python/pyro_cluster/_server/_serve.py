@@ -122,7 +122,8 @@ def serve(
         allow: Further classes, functions and names of packages that a replicated state may contain. By default it may
             contain the classes of your application and the common data types. This needs `replicated`.
         new_contract: Whether to join a group whose members have other `read_only` and `idempotent` marks. By default
-            such a server is refused, unless `PCLUSTER_NEW_CONTRACT=1` is set. This excludes `replicated`.
+            such a server is refused, unless `PCLUSTER_NEW_CONTRACT=1` is set. Servers with the old marks remain
+            members, but cannot rejoin once they have left. This excludes `replicated`.
         tls: A server-side context to listen with. By default it is made from the `PCLUSTER_TLS_*` files, or from
             Pyro5's `PYRO_SSL` settings. Without any, the server listens in plain text.
         acl: By default the server admits only the callers that the nodes would admit, and enforces the `call:` rules of
@@ -152,10 +153,12 @@ def serve(
             beyond it fails. The default is 256 MiB. This needs `replicated`.
         cancel_abandoned: Whether an `async` method is cancelled when its caller hangs up or its deadline passes. The
             calls that a method makes through proxies then also end by that deadline. One-way calls and the writes of a
-            replicated object are never cancelled. By default every method runs to its end.
+            replicated object are never cancelled. Locks, names, events and the tasks that a method starts keep their
+            own timeouts. By default every method runs to its end.
         state_version: A number that you raise when older programs would misread what this one stores. The state
             remembers the highest number that has committed a write, and a server with a lower one stays unready. It
-            converts nothing. The default is 0. This needs `replicated`.
+            converts nothing. Reads and calls that are rolled back do not raise the state's number, and loading a saved
+            state sets it to the number in the file. The default is 0. This needs `replicated`.
         zone: The zone in which this server runs. Clients that have the same `zone` prefer it to the members of other
             zones. By default it is in no zone. This excludes `replicated`.
         weight: This server's share of the calls, relative to the other members, from 1 to 1,000,000. The default is 1.
@@ -163,7 +166,8 @@ def serve(
         tolerate: Classes whose stored records are loaded although a check refuses them. The refusal becomes a note in
             the status. This can lose data, so save the state first, and read
             `docs/state-reference.md#overriding-a-refusal`. It overrides neither `allow` nor `state_version`. By
-            default it names no class. This needs `replicated`.
+            default it names no class. Subclasses of the named classes are still checked, and a `__setstate__` that
+            raises still fails the load. This needs `replicated`.
         client_cert: With `"optional"`, a server with TLS also admits a client without a certificate, if the nodes
             would. That excludes `acl=False`, and changes nothing for a replicated object, which only the nodes call.
             The default is `PCLUSTER_SERVE_CLIENT_CERT`, and then `"required"`.

@@ -36,7 +36,8 @@ def work(
 
     A job is acknowledged when the function returns. If the function raises, the failure is logged, and the job is
     retried with backoff. The worker takes a job only when it has room for it, and waits through outages, also at its
-    start. A second signal ends it at once, and its jobs then go to other workers.
+    start. A second signal ends it at once, and its jobs then go to other workers. Even then, Python waits at its exit
+    for the threads of any thread pool, such as those of `asyncio.to_thread`.
 
     This function blocks, and belongs in the main thread. A program that needs a loop of its own uses
     `Cluster.subscribe`. `docs/jobs.md` is the guide.

@@ -167,7 +167,8 @@ class Event[T = Any](BaseEvent[T]):
         """Give the event back, for another attempt by any worker.
 
         After its last attempt, the event moves to the dead-letter topic instead. If you call this in an `except`
-        clause, the letter has that exception as its error.
+        clause, the letter has that exception as its error. Outside such a clause, the retry only postpones the job: it
+        uses up an attempt, but the status does not count it as a failure.
 
         Args:
             delay: Seconds until the next attempt, from 0 to 86400. By default it is the subscription's `backoff`
@@ -284,7 +285,8 @@ class AsyncEvent[T = Any](BaseEvent[T]):
         """Give the event back, for another attempt by any worker.
 
         After its last attempt, the event moves to the dead-letter topic instead. If you call this in an `except`
-        clause, the letter has that exception as its error.
+        clause, the letter has that exception as its error. Outside such a clause, the retry only postpones the job: it
+        uses up an attempt, but the status does not count it as a failure.
 
         Args:
             delay: Seconds until the next attempt, from 0 to 86400. By default it is the subscription's `backoff`

@@ -13,7 +13,7 @@ _PROCESS_SALT = secrets.token_hex(16)
 
 
 def server_token(secret: str | None, uri: str) -> bytes:
-    """Return the annotation for one connection, as core/DESIGN.md has it. It is empty if the secret cannot sign."""
+    """Return the annotation for one connection, as in core/PROTOCOL.md. It is empty if the secret cannot sign."""
     if not secret or secret.startswith("p1:"):
         return b""
     name, text = secret.split(":", 1) if ":" in secret else ("", secret)

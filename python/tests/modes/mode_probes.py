@@ -69,7 +69,7 @@ def check_context(client, seen, **otherwise):
     wanted = {
         "caller": client.user,
         "annotation": "" if isinstance(client, Gateway) else client.tag,  # HTTP has no annotations.
-        "has_deadline": not client.mode.is_replicated and not isinstance(client, Stock),  # python-reference.md
+        "has_deadline": not client.mode.is_replicated and not isinstance(client, Stock),
         "has_stale_variable": False,
         "is_intercepted": client.mode.is_intercepted,
     }
@@ -111,7 +111,7 @@ def setter(client, key):
 @probe()
 def one_way_method(client, key):
     client.call("tell", key)
-    check_context(client, note(key), has_deadline=False)  # python-reference.md
+    check_context(client, note(key), has_deadline=False)
 
 
 @probe([Stock])
@@ -131,7 +131,7 @@ def nested_call(client, key):
 @probe(when=has_streams)
 def generator(client, key):
     first, second = client.stream("items", key)
-    check_context(client, first, has_deadline=False)  # python-reference.md
+    check_context(client, first, has_deadline=False)
     assert first == second == note(key)
 
 
@@ -154,7 +154,7 @@ def cleanup_of_a_cancelled_generator(client, key):
 def connection_of_open_iterators(client, key):
     first, second = client.stream("ports"), client.stream("ports")
     is_shared = next(first) == next(second)
-    assert is_shared == isinstance(client, Multiplexing)  # python-reference.md
+    assert is_shared == isinstance(client, Multiplexing)
     assert list(first) == list(second) == []
 
 
@@ -223,7 +223,7 @@ def secret_field(client, key):
 
 @probe(when=is_typed, is_healthy=False)
 def invalid_argument(client, key):
-    wanted = "InvalidArgument" if isinstance(client, OF_THE_PACKAGE) else "TypeError"  # typed-reference.md
+    wanted = "InvalidArgument" if isinstance(client, OF_THE_PACKAGE) else "TypeError"  # see InvalidArgument
     assert error_of(client.call, "annotate", 5) == wanted
 
 
@@ -243,7 +243,7 @@ def exception_of_the_application(client, key):
 
 @probe(OF_THE_PACKAGE, is_healthy=False)
 def unavailable(client, key):
-    wanted = "Unavailable" if client.mode.is_replicated else "NotExecuted"  # python-server.md
+    wanted = "Unavailable" if client.mode.is_replicated else "NotExecuted"
     assert error_of(client.call, "fail", key, "Unavailable") == wanted
 
 

@@ -1,5 +1,5 @@
-# One node, to try things. To make three of it, apply "base"; do not raise "replicas" here. See
-# docs/kubernetes-operations.md.
+# One node, to try things. To make three of it, apply "base"; do not raise "replicas" here,
+# because each new node would form its own cluster.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

@@ -1,10 +1,10 @@
 # Nodes that talk with and without TLS. This is the first of two steps by which a running cluster of
 # "base" changes to mutual TLS. When it is rolled out and pyro_node_plain_connections is 0 on all nodes,
-# apply overlays/tls, which refuses nodes without TLS. docs/kubernetes-security.md has the commands.
+# apply overlays/tls, which refuses nodes without TLS.
 #
 # The nodes need the Secret broker-node-tls with tls.crt, tls.key and ca.crt. The certificate is for
 # clients and servers, has the URI pyro-cluster:node, and its names cover *.broker-nodes.NAMESPACE.svc.
-# docs/kubernetes-security.md shows how to make the Secret.
+# docs/operate/kubernetes.md#without-cert-manager shows how to make the Secret.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

@@ -1,5 +1,9 @@
 // Package memberstats has the statistics that the members of groups send to the nodes: how a Go
 // server measures them, and how a node keeps and compares them.  They never enter the Raft log.
+//
+// The figures have blind spots.  A Python server counts a stream when it ends, but a Go server counts
+// it when it opens, and so misses its later errors.  The time that an iterator takes for an item is not
+// measured.  A stock client sends all its calls to one member, which can then look worse than its peers.
 package memberstats
 
 import (

@@ -1,4 +1,8 @@
-"""What a loaded object takes from the initial one: the attributes that are new, and those that are never saved."""
+"""What a loaded object takes from the initial one: the attributes that are new, and those that are never saved.
+
+In an attribute that ``__getstate__`` omits, references to the object or to its saved attributes are rebound to the
+loaded object. That includes bound methods, and references inside a partial or a container, but not inside a lambda.
+"""
 
 from __future__ import annotations
 

@@ -18,7 +18,7 @@ from ._table_rewrite import Batch, Rewrite
 from ._table_store import HEADER, Store
 from ._table_writeback import Writeback
 
-# Saving a dict of this size takes several times as long as a commit: see docs/performance.md#atomic-calls.
+# Saving a dict of this size takes several times as long as a commit: see loadtest/bench/README.md.
 _LARGE_STATE = 100 << 10
 
 _INITIAL_TABLE = "this table belongs to the object that was passed to serve, and calls run on a copy: use a proxy"

@@ -46,6 +46,10 @@ class Table(MutableMapping[K, V]):
     method and while no call runs. A value that is read while no call runs is a copy, which is never saved.
     `docs/tables.md` is the guide.
 
+    A background thread may read a table, but it can see a call's changes before they are committed, and its loop raises
+    `RuntimeError` if a call adds or deletes a key. The served object's `__setstate__` runs after each write, so do not
+    scan a table there.
+
     Args:
         entries: The first entries, as a mapping or as pairs of a key and a value. By default the table is empty.
 

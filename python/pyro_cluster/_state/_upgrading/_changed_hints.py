@@ -1,6 +1,9 @@
 """Finds the stored values that fitted the hint of their field, and that do not fit today's.
 
 The earlier hint exists only as a form, and its classes may be gone. So values are matched by the names of their classes.
+
+The items of containers and tables are checked too, but constraints are not. Any value fits a protocol, a type variable,
+or a name that is imported only for type checkers. Hints are never enforced on what a call stores.
 """
 
 from __future__ import annotations

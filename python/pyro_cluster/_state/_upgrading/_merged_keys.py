@@ -1,6 +1,9 @@
 """Finds stored keys that have become equal, because their class has lost the field in which they differ.
 
 Pickle then keeps the first key with the last value, before any ``__setstate__`` of the container's owner can see both.
+
+The check covers only removed fields. It misses a changed ``__eq__``, and a dict that a ``__setstate__`` builds from a
+list, or whose keys it replaces.
 """
 
 from __future__ import annotations

@@ -2,6 +2,9 @@
 
 Stored data: releases up to 0.10 ignored the hints of a class without a decorator. Its methods got a UUID or a date as
 a string, and an enum as its value, and may have stored that.
+
+The check misses what stands for a Decimal, a path, a URL or a timedelta, and strings that a method has changed. It ends
+with the first write of a newer release.
 """
 
 from __future__ import annotations

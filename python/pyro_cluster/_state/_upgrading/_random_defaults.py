@@ -1,6 +1,9 @@
 """New fields whose default differs each time, such as an id, in the records outside of tables.
 
 Each load draws other values for them, until a commit stores them. So the first read needs a commit too.
+
+Such a default is detected by calling its factory again, so a counter skips some numbers. A random value that
+``__setstate__`` or the served class's ``__init__`` assigns is not detected.
 """
 
 from __future__ import annotations
