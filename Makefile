@@ -51,7 +51,7 @@ EXTRAS = ./loadtest/... ./agents/... ./examples/... ./internal/cli/gen/... ./int
 .PHONY: test quick-setup quick-go quick-python
 test: quick-go quick-python ## unit tests, clusters in one process, and the Python package with real nodes and stock Pyro5
 	@[ "$$(uname)" = Linux ] || scripts/linux-tests.sh
-	@echo 'Passed.  docs/development.md says which of the slower tests a change needs.'
+	@echo 'Passed.  CONTRIBUTING.md says which of the slower tests a change needs.'
 quick-setup:
 	@$(SIDE_BY_SIDE) build venv-test
 quick-go: quick-setup
@@ -117,7 +117,7 @@ bench-models: build venv ## the CPU time of models in typed calls, against pydan
 	PCLUSTER_PROGRAM=$$PWD/bin/pyro-cluster .venv/bin/python python/bench/models.py
 
 .PHONY: bench-peers
-bench-peers: build venv ## the tables of docs/performance.md, beside gRPC, Ice, etcd, NATS, PostgreSQL and Restate, which it installs (PEERS=faults for calls under failure; PEERS=-h)
+bench-peers: build venv ## the tables of docs/reference/performance.md, beside gRPC, Ice, etcd, NATS, PostgreSQL and Restate, which it installs (PEERS=faults for calls under failure; PEERS=-h)
 	scripts/bench-peers.sh $(PEERS)
 
 ##@ Generated files
@@ -131,7 +131,7 @@ pin-release: venv ## make a commit a release: record what it stores, and begin t
 	@$(PCLUSTER_PYTHON) scripts/pin_release.py $(RELEASE) $(COMMIT)
 
 .PHONY: screenshots
-screenshots: venv chromium ## those of docs/console.md, five minutes
+screenshots: venv chromium ## of the web UI, for docs/operate/monitoring.md, five minutes
 	go test -tags browser,shots -count=1 -run TestShots ./internal/e2e/browser
 
 include scripts/stages.mk

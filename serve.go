@@ -20,7 +20,7 @@ import (
 // group, gives the calls in flight 20 s, and returns nil.  A second signal ends the process.
 //
 // Callers see the exported methods of the object under snake_case names.  The object may also be a generated
-// servant (docs/gen.md).  Start the program several times: servers with the same name form a group, and clients
+// servant (docs/go/calls.md#generate-typed-proxies).  Start the program several times: servers with the same name form a group, and clients
 // fail over between them.  With [Options].Replicated they are one object, whose state survives them.
 //
 // The server takes its cluster and credentials from the environment, see the package comment.  It admits only the

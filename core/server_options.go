@@ -132,7 +132,7 @@ type DaemonOptions struct {
 	AcceptXML bool
 	// AcceptPickle lets Pyro4 clients use the serializers "pickle", "dill" and "cloudpickle" for
 	// plain data, URIs and proxies.  Nothing in a message is executed, and a message with an object
-	// of any other class is rejected with that class's name.  See docs/pyro4.md.
+	// of any other class is rejected with that class's name.  See docs/pyro/compatibility.md#pyro4.
 	AcceptPickle bool
 	// SerpentBytesRepr makes bytes in serpent replies arrive in Python as bytes, not as a base64
 	// dict.  The environment variable PYRO_SERPENT_BYTES_REPR turns it on too, as in Pyro5.

@@ -15,7 +15,7 @@
 //	GET  /pyro/NAME/$openapi          a description of the object for tools (OpenAPI 3.1)
 //
 // Item streams arrive while their method runs, and results can be tables for spreadsheets.
-// docs/gateway.md has the details.  Besides the differences that it lists, /pyro redirects to /pyro/,
+// docs/operate/gateway.md has the details.  Besides the differences that it lists, /pyro redirects to /pyro/,
 // and lookups are cached, so a name that has moved lags briefly.
 //
 // A [Gateway] is an http.Handler.  Every node serves one; programs can serve their own:

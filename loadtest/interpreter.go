@@ -18,10 +18,10 @@ func (c *Config) checkPython(ctx context.Context) error {
 	}
 	imports, wanted := "import Pyro5, serpent", "Pyro5 (pip install Pyro5)"
 	if c.pythonClients() || (c.spawn != nil && c.spawn.Package) {
-		imports, wanted = "from pyro_cluster import connect", "the package pyro_cluster (see docs/python.md)"
+		imports, wanted = "from pyro_cluster import connect", "the package pyro_cluster (see docs/install.md)"
 	}
 	if c.hasScript() {
-		imports, wanted = "from pyro_cluster import load", "the package pyro_cluster of version 0.6 or later (see docs/python.md)"
+		imports, wanted = "from pyro_cluster import load", "the package pyro_cluster of version 0.6 or later (see docs/install.md)"
 	}
 	err := tryPython(ctx, c.Python, imports)
 	if err == nil {

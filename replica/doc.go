@@ -21,7 +21,7 @@
 // In active mode only one build of the program serves at a time, and the replicas of other builds wait
 // as standbys.  In both modes, a build that would drop stored values does not serve, see [Serve].
 //
-// docs/go-replicas.md has the rules, and what callers notice of failures.
+// docs/go/replicas.md has the rules, and what callers notice of failures.
 //
 // # How it works
 //

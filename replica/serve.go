@@ -27,7 +27,7 @@ type Options struct {
 	// exactly once for Go clients.
 	// Object.Intercept runs on the replica that was called, before a call is replicated.
 	naming.ServeOptions
-	// Servant is the generated description of the object (docs/gen.md), such as BankServant(bank).
+	// Servant is the generated description of the object (docs/go/calls.md#generate-typed-proxies), such as BankServant(bank).
 	// Nil exposes its exported methods.
 	Servant *expose.Servant
 	// MaxAge allows stale reads: read-only methods may miss changes younger than MaxAge.  They are

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Prints the comparisons of docs/performance.md: tables to standard output, progress to standard error.
+# Prints the comparisons of docs/reference/performance.md: tables to standard output, progress to standard error.
 # Peers that are not on the PATH are installed into .cache/peers.  "make bench-peers" runs it.
 set -eu
 cd "$(dirname "$0")/.."

@@ -1,4 +1,4 @@
-# The slower tests, which docs/development.md describes.  The Makefile at the top includes this file.
+# The slower tests, which CONTRIBUTING.md describes.  The Makefile at the top includes this file.
 
 FUZZTIME ?= 20s
 VALUES ?= 5000
@@ -117,7 +117,7 @@ WITH_ADDRESSES = sh -ec 'ip link set lo up; for n in 1 2 3; do ip address add 19
 .PHONY: test-security security-service
 security-service:
 	$(GO) build -o bin/security-service ./internal/e2e/security
-test-security: build venv security-service ## each procedure of docs/security.md while every kind of program runs, Linux with iproute2 (SECURITY='-k both')
+test-security: build venv security-service ## each procedure of docs/operate/security.md while every kind of program runs, Linux with iproute2 (SECURITY='-k both')
 	scripts/in-memory.sh $(NAMESPACE) --net $(WITH_ADDRESSES) \
 	  $(PYTEST) -n 3 --stacks-after=0 python/tests/security $(SECURITY)
 

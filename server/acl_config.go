@@ -36,7 +36,7 @@ func (c *Config) checkACL() error {
 		err = rules.Check()
 	}
 	if err != nil {
-		return invalid(f, textf("%s: %v", f, err), textf("see docs/rights.md for an example"))
+		return invalid(f, textf("%s: %v", f, err), textf("see docs/operate/access.md for an example"))
 	}
 	return nil
 }

@@ -21,7 +21,7 @@
 //	GOOS=wasip1 GOARCH=wasm go build
 //
 // It has clocks and random numbers.  What it prints goes to the log of the host.  It reaches no
-// files and no network, and calls the objects that it was allowed to.  docs/agents.md says more.
+// files and no network, and calls the objects that it was allowed to.  docs/go/agents.md says more.
 package agent
 
 import (
@@ -87,7 +87,7 @@ func Save(v any) error {
 
 // Call calls a method of an object, and decodes the result into out unless that is nil.  Values are
 // encoded as JSON.  A call that is repeated because a host died gets its first result, if the
-// object deduplicates calls (docs/agents.md).
+// object deduplicates calls (docs/go/agents.md).
 func Call(object, method string, out any, args ...any) error {
 	if args == nil {
 		args = []any{}

@@ -43,7 +43,7 @@ If the lease cannot be renewed, for example because the nodes are unreachable, t
 The command and the processes that it started then get SIGTERM.
 They get SIGKILL a twelfth of --ttl later (1.25 s by default), which is before anyone else can acquire the lock.  The exit code is then 1.
 
-The environment variable ` + fenceVariable + ` holds the fencing token, a number that increases with each new holder of the lock (docs/locks.md).`,
+The environment variable ` + fenceVariable + ` holds the fencing token, a number that increases with each new holder of the lock (docs/guide/names-and-locks.md#fencing-tokens).`,
 		Example: `  pyro-cluster lock nightly-report -- ./report.sh
   pyro-cluster lock nightly-report --wait 0s --ttl 10s -- ./report.sh`,
 		Args: lockArgs,

@@ -435,7 +435,7 @@ func newNSJoin(e *env.Env) *cobra.Command {
 With --lease, the command runs until you stop it, and then removes the member.  If the command is killed or its machine dies, the member is removed when the
 lease expires.  Use this next to a server that cannot renew a lease itself.
 
-A server is refused if its contracts differ from the group's (docs/failover.md).  This is checked only if the server is
+A server is refused if its contracts differ from the group's (docs/guide/failures.md).  This is checked only if the server is
 already running and declares contracts for its methods.`,
 		Example: `  pyro-cluster ns join bank PYRO:bank@db1.example.org:7000 --member db1
   pyro-cluster ns join bank PYRO:bank@db2.example.org:7000 --member db2 --zone east

@@ -218,7 +218,7 @@ func writeFlagsOf(page *strings.Builder, cmd *cobra.Command) {
 }
 
 // writeFlagTable names the variables only of the global flags and of a node's.  Deployments set those, and
-// docs/cli.md has the rule for all others.
+// docs/reference/cli.md has the rule for all others.
 func writeFlagTable(page *strings.Builder, cmd *cobra.Command, flags []*pflag.Flag) {
 	if len(flags) == 0 {
 		return

@@ -74,7 +74,7 @@ the nodes use TLS among themselves (--node-cert), or if you give --insecure.
 
 With --tls-cert and --tls-key, clients connect over TLS. With --tls-client-ca, they also need a certificate from that
 CA (mTLS). With --tls-ca, the node uses TLS for its own connections to group members and to subscribers' callbacks.
-The node reloads these files when they change. See docs/security.md.
+The node reloads these files when they change. See docs/operate/security.md.
 
 A node accepts a peer only if the peer's certificate (--node-cert) has the URI from --node-uri as a subjectAltName.
 To migrate a running cluster from plain TCP to TLS, or back, set --node-tls and --tls to optional.

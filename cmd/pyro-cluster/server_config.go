@@ -92,7 +92,7 @@ func secureSetUp(cfg *server.Config) string {
 		steps += fmt.Sprintf(`For the Raft port, run "pyro-cluster tls init pki" and "pyro-cluster tls issue pki --for node n1 --host %s", `+
 			`and give "--node-cert pki/n1.pem --node-key pki/n1.key --node-ca pki/ca.pem".  `, host)
 	}
-	return steps + "docs/security.md shows how to encrypt the clients' connections, or to require certificates with --tls-client-ca.  To admit everybody, give --insecure"
+	return steps + "docs/operate/security.md shows how to encrypt the clients' connections, or to require certificates with --tls-client-ca.  To admit everybody, give --insecure"
 }
 
 // never is the duration that disables a feature in a [server.Config].  The flags use 0.

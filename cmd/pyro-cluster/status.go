@@ -18,7 +18,7 @@ func newClusterStatus(e *env.Env) *cobra.Command {
 		Use:   "status",
 		Short: "Check the health of the cluster, and suggest fixes",
 		Long: `status queries all nodes, and works without a quorum. It reports the leader, how many nodes the cluster can afford to lose,
-and each problem with its fix. Problems include stuck objects, topics and subscriptions: see docs/status.md.
+and each problem with its fix. Problems include stuck objects, topics and subscriptions: see docs/operate/monitoring.md.
 
 The exit code is 0 if the cluster is healthy, 1 if something needs an operator's attention, and 3 if there is no quorum.
 Without a quorum, writes and linearizable reads fail.

@@ -11,7 +11,7 @@
 // secret or token.
 //
 // Secrets and passwords cross the network as they are: use TLS wherever that is not a loopback
-// interface.  See docs/security.md.
+// interface.  See docs/operate/security.md.
 package auth
 
 import (

@@ -31,7 +31,7 @@ func Example() {
 		log.Fatal(err)
 	}
 	defer os.RemoveAll(dir)
-	if err := writeCertificates(dir); err != nil { // docs/security.md has the commands
+	if err := writeCertificates(dir); err != nil { // docs/operate/security.md has the commands
 		log.Fatal(err)
 	}
 	files, err := certs.Open(certs.Options{

@@ -114,7 +114,7 @@ func (b *boundMethod) signature(m *Method) string {
 	return m.signatureWith(hints) + resultHint("tuple["+strings.Join(results, ", ")+"]")
 }
 
-// knownHints holds the type hints of types that have a special encoding (docs/values.md).
+// knownHints holds the type hints of types that have a special encoding (docs/reference/values.md).
 var knownHints = map[reflect.Type]string{
 	reflect.TypeFor[time.Time]():         "datetime",
 	reflect.TypeFor[time.Duration]():     "float",

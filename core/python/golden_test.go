@@ -185,7 +185,7 @@ func goldenRequests() map[string]Request {
 	}
 }
 
-// asRead returns what becomes of v in a message of a format (docs/values.md).
+// asRead returns what becomes of v in a message of a format (docs/reference/values.md).
 func asRead(format string, v any) any {
 	each := func(items []any) []any {
 		out := make([]any, len(items))

@@ -3,7 +3,7 @@ package python
 import "time"
 
 // Values that cross the wire.  Every serializer reads into, and writes from, these Go types; what a
-// format cannot express is listed in the table of docs/values.md (Pyro5 docs, "Serialization").
+// format cannot express is listed in the table of docs/reference/values.md (Pyro5 docs, "Serialization").
 //
 //	Python            Go when read                Go when written
 //	None              nil                         nil, nil pointers, nil maps and slices of bytes

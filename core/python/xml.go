@@ -23,7 +23,7 @@ import (
 //	<tuple><str>text</str><int>5</int><dict><str>key</str><list><none/><true/></list></dict></tuple>
 //
 // Python does not support this format.  It is for Go programs whose messages people or other tools
-// should read.  Every type of docs/values.md keeps its type, and times keep their zone and
+// should read.  Every type of docs/reference/values.md keeps its type, and times keep their zone and
 // nanoseconds.  The parser accepts only elements, text, comments and character references.  In
 // particular it rejects document types, and so entities.
 type XML struct{ Options }

@@ -179,7 +179,7 @@ func TestChartOfServersRefuses(t *testing.T) {
 	})
 }
 
-// TestChartsAsDependencies puts both charts below a new one, as docs/kubernetes.md does.
+// TestChartsAsDependencies puts both charts below a new one, as docs/operate/kubernetes.md does.
 func TestChartsAsDependencies(t *testing.T) {
 	t.Parallel()
 	parent := filepath.Join(t.TempDir(), "shop")

@@ -35,7 +35,7 @@ func TestLinks(t *testing.T) {
 // TestCitations checks the pages that help texts, errors, comments and manifests refer their readers to.
 func TestCitations(t *testing.T) {
 	t.Parallel()
-	citation := regexp.MustCompile(`(docs/[\w/-]+|[a-z/]+/(DESIGN|PROTOCOL)|CONTRIBUTING)\.md(#[\w-]+)?`)
+	citation := regexp.MustCompile(`(docs/[\w/-]+|[a-z]+/(DESIGN|PROTOCOL)|CONTRIBUTING)\.md(#[\w-]+)?`)
 	found := 0
 	for _, path := range filesEndingIn(t, ".go", ".py", ".h", ".yaml", ".yml", ".tpl", ".txt", ".sh", ".mk", ".html", ".toml", "Makefile") {
 		for _, cited := range citation.FindAllString(readPage(t, path), -1) {

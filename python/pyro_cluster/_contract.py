@@ -27,7 +27,7 @@ def read_only[F: Callable[..., Any]](method: F) -> F:
     method without a commit, and fails a call that changes the object.
 
     Put the mark on the served class. In the class that a client passes to `Cluster.proxy`, it counts only for stock
-    Pyro5 servers. All members of a group must have the same marks. `docs/retries.md` is the guide.
+    Pyro5 servers. All members of a group must have the same marks. `docs/guide/failures.md` is the guide.
 
     Args:
         method: A plain or `async` method, a static method or a class method. A property needs no mark, because reading
@@ -58,7 +58,7 @@ def idempotent[F: Callable[..., Any]](method: F) -> F:
     the call id, `current_call().id`.
 
     Put the mark on the served class. In the class that a client passes to `Cluster.proxy`, it counts only for stock
-    Pyro5 servers. All members of a group must have the same marks. `docs/retries.md` is the guide.
+    Pyro5 servers. All members of a group must have the same marks. `docs/guide/failures.md` is the guide.
 
     Args:
         method: A plain or `async` method, a static method or a class method.

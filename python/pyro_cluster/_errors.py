@@ -19,7 +19,7 @@ PyroError
 `NotExecuted`, `OutcomeUnknown`, `RemoteError` and `LockLost` belong to this package. The others are the classes of
 Pyro5, so code that catches those keeps working. The ACL raises the built-in `PermissionError`, and locks and streams
 raise the built-in `TimeoutError`. A typed call refuses an argument with `InvalidArgument`, which is a `TypeError`.
-`docs/retries.md` shows how to handle each outcome.
+`docs/guide/failures.md` shows how to handle each outcome.
 """
 
 from __future__ import annotations
@@ -125,7 +125,7 @@ class OutcomeUnknown(CommunicationError, _CallDetails):
 
     A proxy repeats such a call by itself if the method is `read_only` or `idempotent`, or if the object is replicated.
     It then raises this error only if the repetitions bring no result either, as when the timeout passes.
-    `docs/retries.md` is the guide.
+    `docs/guide/failures.md` is the guide.
 
     Attributes:
         object: The name of the object, or None if the error is not about one call of a proxy.
@@ -202,7 +202,7 @@ class LockLost(PyroError):
     """A lock was lost while its `with` block ran, so another program may have held it at the same time.
 
     The end of the block raises this, unless the block itself raises. So the block has run, and its effects
-    remain. An election does not raise it. `docs/locks.md#when-the-holder-dies` is the guide.
+    remain. An election does not raise it. `docs/guide/names-and-locks.md#locks` is the guide.
 
     Example:
         ```python

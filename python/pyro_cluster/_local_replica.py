@@ -46,7 +46,7 @@ class LocalReplica[T]:
 
     The real server code converts the arguments, runs the calls, rolls them back, and checks a stored state. What the
     nodes would commit stays in memory. The object is served from the constructor until `close`, or until the end of a
-    `with` block. `docs/testing.md` is the guide, and says what only a real cluster checks.
+    `with` block. `docs/guide/testing.md` is the guide, and says what only a real cluster checks.
 
     A method that calls the same replica waits for ever. A method that calls `connect` reaches the real cluster that
     your settings name. All changes and events stay in memory, so this class does not suit millions of calls.
@@ -185,7 +185,7 @@ class LocalReplica[T]:
     def rewrite(self) -> None:
         """Store all entries of the tables in the form of today's classes, as `pyro-cluster replicate rewrite` does.
 
-        `docs/class-changes.md#rewrite-all-entries` says when that is needed.
+        `docs/guide/class-changes.md#rewrite-all-entries` says when that is needed.
 
         Raises:
             ValueError: The object has no table, an entry cannot be loaded or saved, or the replica is closed.

@@ -6,7 +6,7 @@ All of them belong to the event loop that first used the connection. `Server` se
 methods on that loop.
 
 The exceptions, the decorators, `Table` and `current_call` are the same for both forms, and come from `pyro_cluster`.
-`docs/python.md` is the guide.
+`docs/guide/calling.md` is the guide.
 
 Example:
     ```python

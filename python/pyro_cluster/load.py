@@ -1,7 +1,7 @@
 """Load-test your own service: declare the tasks and the checks of a script for `pyro-cluster loadtest`.
 
 The load tester imports the script, and runs its tasks on threads at the rate that you ask for, while it injects faults.
-`docs/loadtest.md` is the guide.
+`docs/operate/loadtest.md` is the guide.
 
 Example:
     ```python

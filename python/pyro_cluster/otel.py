@@ -4,7 +4,7 @@ Pass `client_interceptor` to `connect`, and `server_interceptor` to `serve`. A c
 server span for each attempt. Both interceptors also work with asyncio.
 
 The module needs the extra `pyro-cluster[otel]`, and importing it raises `ImportError` without that. It uses the global
-tracer provider, which your program sets up. `docs/tracing.md` describes the spans.
+tracer provider, which your program sets up. `docs/operate/monitoring.md#tracing` describes the spans.
 
 Example:
     ```python

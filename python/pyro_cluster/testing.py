@@ -7,7 +7,7 @@ you can query your data, or rehearse a change of your classes.
 what its own code does under failure.
 
 With pytest, ask for the fixture `local_cluster`, which is installed with this package. It gives the test three new
-nodes, and sets `PCLUSTER_NS` so that `connect` and `Server` find them. `docs/testing.md` is the guide.
+nodes, and sets `PCLUSTER_NS` so that `connect` and `Server` find them. `docs/guide/testing.md` is the guide.
 
 Example:
     ```python

@@ -142,7 +142,7 @@ func (s *testRun) deleteBanks(ctx context.Context) (string, error) {
 	return "", err
 }
 
-// restore follows docs/kubernetes-operations.md.  The callers pause before the last backup, since a restore
+// restore follows docs/operate/kubernetes.md.  The callers pause before the last backup, since a restore
 // loses what came after it.  They and the banks' pods keep running, and must find the new cluster.
 func (s *testRun) restore(ctx context.Context) (string, error) {
 	if _, err := s.tellCallers(ctx, "pause"); err != nil {

@@ -38,7 +38,7 @@ func (s *testRun) checkChartNeeds(ctx context.Context) error {
 
 func (s *testRun) nodeImage() string { return cmp.Or(s.opts.image, "localhost/pyro-cluster:devel") }
 
-// installCharts follows docs/kubernetes.md.  The test goes on in the new namespace.
+// installCharts follows docs/operate/kubernetes.md.  The test goes on in the new namespace.
 func (s *testRun) installCharts(ctx context.Context) (_ string, err error) {
 	if err := s.loadImages(ctx, append([]string{s.opts.archive}, s.opts.bankArchives...)...); err != nil {
 		return "", err

@@ -8,7 +8,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/errcode"
 )
 
-// Clients in the field rely on these numbers of docs/node-api.md.
+// Clients in the field rely on these numbers of core/PROTOCOL.md.
 func TestCodesArePinned(t *testing.T) {
 	refusal := func(c fsm.Code) error { return Refusal("t", fsm.Result{Code: c}) }
 	for want, err := range map[int64]error{

@@ -27,7 +27,7 @@ const help = `agent sends programs to other machines.  These programs, called ag
 results with them.
 
 An agent is a WebAssembly module.  It cannot access anything on its host except the objects that its signer allows it to call.  If a host
-crashes, the agent resumes on another host from its last saved state.  See docs/agents.md.`
+crashes, the agent resumes on another host from its last saved state.  See docs/go/agents.md.`
 
 // Command returns the command "agent".
 func Command(e *env.Env) *cobra.Command {

@@ -149,7 +149,7 @@ func (e *Env) WithEvents(ctx context.Context, f func(ctx context.Context, c *eve
 	defer c.Close()
 	err = f(ctx, c)
 	if local, ok := errors.AsType[*core.LocalError](err); ok {
-		return UsageError(local.Err, "see docs/events.md for topics and messages")
+		return UsageError(local.Err, "see docs/guide/events.md for topics and messages")
 	}
 	if IsUnanswered(err) || errors.Is(err, context.DeadlineExceeded) {
 		code, hint := ClassifyUnreachable(err, "--secret-file", hintReach)

@@ -14,7 +14,7 @@ func (e *Env) Traced(cmd *cobra.Command, run func() error) error {
 	report := func(err error) { fmt.Fprintln(cmd.ErrOrStderr(), "spans were lost:", OneLine(err.Error())) }
 	t, err := otlp.StartWithVariables(cmd.Context(), otlp.Options{Endpoint: e.collector, Variables: e.Machine.Variables, Version: e.Version, Report: report})
 	if err != nil && e.collector != "" {
-		return UsageError(fmt.Errorf("--otlp: %w", err), "name the collector as host:port or as a URL, and see docs/tracing.md for the variables")
+		return UsageError(fmt.Errorf("--otlp: %w", err), "name the collector as host:port or as a URL, and see docs/operate/monitoring.md#tracing for the variables")
 	}
 	if err != nil {
 		// The variables may be meant for all programs of a machine or a pod, so they must not stop this one.

@@ -72,7 +72,7 @@ func Command(e *env.Env) *cobra.Command {
 		Long: `gateway runs a standalone copy of the HTTP gateway that every node serves on its HTTP port.  It looks up objects in the name server given
 by --ns, which can also be a stock Pyro5 name server (pyro5-ns).
 
-The URLs are the same as in Pyro5's own gateway (pyro5-httpgateway).  See docs/gateway.md.`,
+The URLs are the same as in Pyro5's own gateway (pyro5-httpgateway).  See docs/operate/gateway.md.`,
 		Example: `  pyro-cluster gateway --ns localhost:9090 --gateway-expose 'http\.|bank'
   curl 'http://localhost:8080/pyro/bank/balance?account=irmen'`,
 		Args: env.Exactly(),

@@ -162,7 +162,7 @@ func (w *stubWriter) results(m *method) string {
 }
 
 // knownHints has the hints for types whose wire form differs from their underlying type.  See
-// docs/values.md.
+// docs/reference/values.md.
 var knownHints = map[string]string{
 	"time.Time":                "datetime.datetime | str", // text with most serializers
 	"time.Duration":            "float",

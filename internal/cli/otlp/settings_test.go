@@ -103,7 +103,7 @@ func TestCollectorWithMutualTLS(t *testing.T) {
 		t.Errorf("with all files: got %d requests, and the reports %q", requests.Load(), lost)
 	}
 
-	// The files may have every form that docs/input.md allows.
+	// The files may have every form that docs/reference/cli.md#syntax allows.
 	for _, name := range []string{"CERTIFICATE", "CLIENT_CERTIFICATE", "CLIENT_KEY"} {
 		text, err := os.ReadFile(v[prefix+name])
 		if err != nil {

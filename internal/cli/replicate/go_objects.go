@@ -45,7 +45,7 @@ func (e *goObjectError) Error() string {
 
 // goAdvice says what takes the place of a subcommand for a Go object.
 var goAdvice = map[string]string{
-	"end":     `to delete it, stop its replicas, and remove its two topics with "pyro-cluster events remove": see docs/go-replicas.md#delete-an-object`,
+	"end":     `to delete it, stop its replicas, and remove its two topics with "pyro-cluster events remove": see docs/go/replicas.md#delete-an-object`,
 	"state":   `"pyro-cluster backup save" saves its state`,
 	"load":    `"pyro-cluster restore" brings back its state from a backup`,
 	"save":    "its replicas save the state by themselves",

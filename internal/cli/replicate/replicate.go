@@ -41,12 +41,12 @@ func Command(e *env.Env) *cobra.Command {
 		Use:   "replicate NAME [URI...]",
 		Short: "Manage replicated objects, or combine stock Pyro5 servers into one",
 		Long: `The subcommands inspect, export and remove replicated objects, whether they are served by pc.serve or by stock Pyro5 servers.  See
-docs/replicated-operations.md.  list and status also show replicated Go objects, with their builds.
+docs/operate/maintenance.md#replicated-objects.  list and status also show replicated Go objects, with their builds.
 
 With a NAME, replicate combines several servers of the same class into one object, which clients call as PYRONAME:NAME.  The object is
 available as long as one member is alive, and a member that comes back gets the latest state.  The servers and the clients are ordinary Pyro5
 programs.  The class needs two methods, which you name in --state: one returns the state as plain data, and the other sets it.  See
-docs/stock-replicas.md.
+docs/pyro/services.md.
 
 A new object is in primary mode: one member runs each call, and the nodes commit the resulting state.  With --mode active, every member runs
 every call, so the class must be deterministic: it must not use the clock, random numbers or files.
@@ -258,7 +258,7 @@ func printStatus(e *env.Env, cmd *cobra.Command, method string, args ...any) err
 			{!s.StalledSince.IsZero(), "no call has been answered since " + s.StalledSince.Format(time.RFC3339)},
 			{s.Group != "", "the members are those of the group " + s.Group},
 			{s.MaxTableBytes > 0, fmt.Sprintf("its tables have %.1f of at most %.1f MiB", float64(s.TableBytes)/(1<<20), float64(s.MaxTableBytes)/(1<<20))},
-			{s.PlainBytes > diagnosis.LargeStateBytes, fmt.Sprintf("each change saves %.1f MiB: keep records in a pc.Table (docs/tables.md)", float64(s.PlainBytes)/(1<<20))},
+			{s.PlainBytes > diagnosis.LargeStateBytes, fmt.Sprintf("each change saves %.1f MiB: keep records in a pc.Table (docs/guide/state.md#tables)", float64(s.PlainBytes)/(1<<20))},
 			{s.Trouble != "", s.Trouble},
 			{isOnlyLoading(s.Members), "the members are still loading the state, and the object serves as soon as one has it"},
 			{s.Repaired > 0, fmt.Sprintf("members had another state than the others, and got theirs: %d times", s.Repaired)},

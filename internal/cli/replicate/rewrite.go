@@ -31,7 +31,7 @@ func newRewrite(e *env.Env) *cobra.Command {
 		Long: `rewrite migrates and stores every entry of an object's tables.  Run it when all servers have the same version of your program.
 
 An entry of a pc.Table keeps the form in which it was written, and __setstate__ migrates it at each load.  After a rewrite, the next version of
-the class no longer needs that migration.  See docs/class-changes.md.
+the class no longer needs that migration.  See docs/guide/class-changes.md.
 
 The object keeps serving, because its calls take turns with short batches of entries.  The progress is committed with each batch.  So the
 command continues after a failover, and if you interrupt it, the next run resumes where it has stopped.  --timeout applies to each step.

@@ -24,7 +24,7 @@ const help = `acl manages the access control list (ACL), which determines who ma
 hold locks, and administer the cluster.
 
 The cluster stores the rules, and they apply on all nodes.  If there are no rules, everybody may do everything, except that only programs running
-on a node's own machine may administer the cluster.  See docs/rights.md for examples.`
+on a node's own machine may administer the cluster.  See docs/operate/access.md for examples.`
 
 // Command returns the command "acl".
 func Command(e *env.Env) *cobra.Command {
@@ -91,7 +91,7 @@ func readRules(cmd *cobra.Command, file string) (string, error) {
 		err = r.Check()
 	}
 	if err != nil {
-		return "", env.UsageError(fmt.Errorf("%s: %w", file, err), "see docs/rights.md for an example")
+		return "", env.UsageError(fmt.Errorf("%s: %w", file, err), "see docs/operate/access.md for an example")
 	}
 	warn(cmd, string(text))
 	return string(text), nil

@@ -47,7 +47,7 @@ func newBundle(e *env.Env) *cobra.Command {
 with a README.txt, which by default goes in the current directory.  The command works even if some nodes are down, and reports what it could not collect.
 If no node answers, the exit code is 3.
 
-Logs, settings and profiles require the admin permission, which programs on a node's own machine have: see docs/rights.md.
+Logs, settings and profiles require the admin permission, which programs on a node's own machine have: see docs/operate/access.md.
 
 The bundle omits secrets: passwords, tokens, handshakes and private keys.  --hide-names also replaces the names of objects, groups and topics.  Machine
 addresses are not hidden.  Review the file before you share it.`,

@@ -22,7 +22,7 @@ import (
 const help = `tls creates the certificates of a cluster.  DIR holds the CA that signs them.  Anyone who has the CA's key, ca.key, can issue a certificate
 for any identity.  So keep DIR on a machine that is not a server, and copy only what each machine needs: ca.pem, and its own certificate and key.
 
-Programs reload these files when they change, without a restart.  See docs/security.md for the flags and settings that take the files.`
+Programs reload these files when they change, without a restart.  See docs/operate/security.md for the flags and settings that take the files.`
 
 // Command returns the command "tls".
 func Command(e *env.Env) *cobra.Command {

@@ -24,7 +24,7 @@ node reaches the subscribers on all nodes.
 
 "events create" makes a topic durable, and "pub" stores events in it.  A quorum of the nodes has each event on disk before "pub" returns, and
 the event is delivered to each durable (named) subscription until it is acknowledged.  "pub --live" needs no durable topic.  Its event is
-delivered at most once, and only to clients that are subscribed at that moment.  See docs/events.md.`
+delivered at most once, and only to clients that are subscribed at that moment.  See docs/guide/events.md.`
 
 // Command returns the command "events".
 func Command(e *env.Env) *cobra.Command {

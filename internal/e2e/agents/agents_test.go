@@ -597,7 +597,7 @@ type shelf struct{}
 
 func (shelf) Take() string { return "a thing" }
 
-// TestCommands does with the command line what docs/agents.md says.
+// TestCommands does with the command line what docs/go/agents.md says.
 func TestCommands(t *testing.T) {
 	t.Parallel()
 	w := startTestbed(t)

@@ -11,7 +11,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 )
 
-// supported lists the packages that docs/upgrading.md promises, and the single names of other
+// supported lists the packages that docs/operate/upgrading.md promises, and the single names of other
 // packages that package server exposes.
 var supported = strings.Fields(`
 	. acl agents agents/agent core core/auth core/certs core/container core/expose core/python

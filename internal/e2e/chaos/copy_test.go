@@ -14,7 +14,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/spawn"
 )
 
-// exitDuplicate is how a node ends that another process runs (docs/cli.md).
+// exitDuplicate is how a node ends that another process runs (docs/reference/cli.md).
 const exitDuplicate = 7
 
 // TestDiskCopied starts processes on copies of nodes' disks, as cloned machines and restored

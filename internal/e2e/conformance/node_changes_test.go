@@ -119,7 +119,7 @@ func (n *nodes) signalAll(t *testing.T, s syscall.Signal) {
 	}
 }
 
-// replaceAll replaces the nodes one by one with others at new addresses, as docs/operating.md says.
+// replaceAll replaces the nodes one by one with others at new addresses, as docs/operate/maintenance.md says.
 func (n *nodes) replaceAll(t *testing.T, w *testbed, ns *naming.Client) {
 	old, err := ns.Nodes(bounded(t))
 	must(t, err)

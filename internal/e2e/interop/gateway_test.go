@@ -244,7 +244,7 @@ func TestGateway(t *testing.T) {
 			}
 		}
 	})
-	// What docs/gateway.md lists as different.
+	// What docs/operate/gateway.md lists as different.
 	for _, tt := range []struct {
 		name, path  string
 		header      header

@@ -63,7 +63,7 @@ func TestValuesFromPython(t *testing.T) {
 }
 
 // TestValuesFromGo has Go make random values.  Python reads what Go reads in its own messages,
-// which is what docs/values.md says; and what Python writes of that, Go reads as the same again.
+// which is what docs/reference/values.md says; and what Python writes of that, Go reads as the same again.
 func TestValuesFromGo(t *testing.T) {
 	t.Parallel()
 	t.Logf("-values.seed %d -values.count %d", *valuesSeed, *valuesCount)
@@ -375,7 +375,7 @@ func (m valueMaker) textDict(depth int) map[string]any {
 	return d
 }
 
-// carried is what a format makes of v, by docs/values.md.
+// carried is what a format makes of v, by docs/reference/values.md.
 func carried(format string, v any) any {
 	lists := format == "json" || format == "msgpack"
 	switch v := v.(type) {

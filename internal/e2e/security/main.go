@@ -1,4 +1,4 @@
-// Command security is the Go server of "make test-security" and "make soak", written as docs/go-security.md says.
+// Command security is the Go server of "make test-security" and "make soak", written as docs/go/calls.md#security says.
 // Its arguments are the kind (group or replicated), the object's name, and the address to listen on.
 package main
 

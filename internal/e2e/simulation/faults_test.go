@@ -207,7 +207,7 @@ func shutDown(t target) func() {
 }
 
 // jumpClock moves a clock by anything up to a year.  Two such clocks do not agree on a jump that
-// matters, which docs/clocks.md names as a limit.
+// matters, which docs/operate/deploy.md#clocks names as a limit.
 func jumpClock(t target) func() {
 	jump := t.between(time.Second, 365*24*time.Hour) * pick[time.Duration](t.dice, 1, -1)
 	t.log.Info("affected", "jump", jump)

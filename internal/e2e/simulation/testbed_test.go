@@ -96,7 +96,7 @@ func (w *testbed) start() {
 	w.awaitReady()
 }
 
-// clockError is what docs/clocks.md allows: a leader goes by a clock that is up to 10 s off, both when a
+// clockError is what docs/operate/deploy.md#clocks allows: a leader goes by a clock that is up to 10 s off, both when a
 // job is published and when it is due.
 func (w *testbed) clockError() time.Duration {
 	if w.clockJumped.Load() {

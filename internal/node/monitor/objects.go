@@ -111,7 +111,7 @@ func (c *checker) checkWaitingEvents(all []conductor.WaitingEvents) {
 	}
 }
 
-const rollBackAdvice = "Roll the deployment back, or deploy a version that can load the state (docs/class-changes.md).  Nothing is lost"
+const rollBackAdvice = "Roll the deployment back, or deploy a version that can load the state (docs/guide/class-changes.md).  Nothing is lost"
 
 // refusalOfState returns the error of a member whose version of the class cannot load the state, or
 // "".  It matches words that every release of the Python package uses in that error.

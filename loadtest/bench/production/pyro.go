@@ -22,7 +22,7 @@ type pyroAdder struct{ index int64 }
 
 func (s *pyroAdder) Add(_ context.Context, a, b int64) (int64, error) { return a + b + s.index, nil }
 
-// servePyro serves as docs/go-security.md shows, and adds metrics and a health check.
+// servePyro serves as docs/go/calls.md#security shows, and adds metrics and a health check.
 func servePyro(ctx context.Context, config serverConfig, files *certs.Files) error {
 	port, claim, err := spawn.ClaimPort()
 	if err != nil {

@@ -222,7 +222,7 @@ class Cluster:
             serializer: The name of a serializer of Pyro5. The default is Pyro5's setting.
             handshake: A value for the server's handshake validator. By default the proxy sends none of its own.
             max_crashes: A call raises `OutcomeUnknown` once this many members have died while they had its request.
-                The default, None, means no limit. See `docs/failover.md#a-request-that-ends-its-server`.
+                The default, None, means no limit. See `docs/guide/failures.md#limit-the-damage-of-a-bad-request`.
             retry_on: An exception class, or a tuple of them. If a read-only or idempotent method raises one, the call
                 goes to another member. It asks at most five members. By default no exception is retried.
             hedge_after: Seconds after which a read-only call also goes to a second member. The first result wins. By
@@ -274,7 +274,7 @@ class Cluster:
             serializer: The name of a serializer of Pyro5. The default is Pyro5's setting.
             handshake: A value for the server's handshake validator. By default the proxy sends none of its own.
             max_crashes: A call raises `OutcomeUnknown` once this many members have died while they had its request.
-                The default, None, means no limit. See `docs/failover.md#a-request-that-ends-its-server`.
+                The default, None, means no limit. See `docs/guide/failures.md#limit-the-damage-of-a-bad-request`.
             retry_on: An exception class, or a tuple of them. If a read-only or idempotent method raises one, the call
                 goes to another member. It asks at most five members. By default no exception is retried.
             hedge_after: Seconds after which a read-only call also goes to a second member. The first result wins. By
@@ -493,7 +493,7 @@ class Cluster:
 
         This returns when a quorum of the nodes has the event on disk. Consumer groups then get it, and so do the
         present subscribers. The topic must exist: see `create_topic`. For an event that need not be stored, use
-        `broadcast`. `docs/events.md` is the guide.
+        `broadcast`. `docs/guide/events.md` is the guide.
 
         Args:
             topic: The name of a durable topic.
@@ -530,7 +530,7 @@ class Cluster:
 
         The topic need not be created, and it is no error if nobody subscribes to it. This works without a quorum,
         unless the node knows the topic as durable: it then stores the event too. Use `publish` for an event that must
-        be stored. `docs/events.md` is the guide.
+        be stored. `docs/guide/events.md` is the guide.
 
         Args:
             topic: The name of the topic, of 1 to 255 bytes.

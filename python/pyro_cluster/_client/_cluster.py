@@ -37,7 +37,7 @@ def connect(
     """Connect to a cluster, and check that a node answers.
 
     Each setting comes from its argument, then from the variables that the command line uses, and then from the current
-    context. One connection is enough for a process, because threads can share it. `docs/python.md` is the guide.
+    context. One connection is enough for a process, because threads can share it. `docs/guide/calling.md` is the guide.
 
     Args:
         address: The nodes, as a string such as `"n1:9090,n2:9090"` or as a list. The client learns the other nodes from
@@ -179,7 +179,7 @@ class Cluster:
                 `datetime`, and refuses an aware one and an enum. Both deliver a `Decimal` or a `UUID` as a string.
             handshake: A value for the server's handshake validator. By default the proxy sends none of its own.
             max_crashes: A call raises `OutcomeUnknown` once this many members have died while they had its request.
-                The default, None, means no limit. See `docs/failover.md#a-request-that-ends-its-server`.
+                The default, None, means no limit. See `docs/guide/failures.md#limit-the-damage-of-a-bad-request`.
             retry_on: An exception class, or a tuple of them. If a read-only or idempotent method raises one, the call
                 goes to another member. It asks at most five members. By default no exception is retried.
             hedge_after: Seconds after which a read-only call also goes to a second member. The first result wins. By
@@ -287,7 +287,7 @@ class Cluster:
         """Give a URI a name.
 
         `serve` registers its object by itself. Use this method for other servers, such as a stock Pyro5 daemon.
-        `docs/names.md` is the guide.
+        `docs/guide/names-and-locks.md` is the guide.
 
         Args:
             name: The name to register.
@@ -388,7 +388,7 @@ class Cluster:
         """Make a topic durable, so that the nodes store its events.
 
         If the topic is durable already, this changes nothing. It then succeeds if you give no limits or the same ones. A
-        limit drops the oldest events whether or not a worker has handled them. `docs/events.md` is the guide.
+        limit drops the oldest events whether or not a worker has handled them. `docs/guide/events.md` is the guide.
 
         Args:
             topic: The name of the topic, of 1 to 255 bytes.
@@ -420,7 +420,7 @@ class Cluster:
 
         This returns when a quorum of the nodes has the event on disk. Consumer groups then get it, and so do the
         present subscribers. The topic must exist: see `create_topic`. For an event that need not be stored, use
-        `broadcast`. `docs/events.md` is the guide.
+        `broadcast`. `docs/guide/events.md` is the guide.
 
         Args:
             topic: The name of a durable topic.
@@ -460,7 +460,7 @@ class Cluster:
 
         The topic need not be created, and it is no error if nobody subscribes to it. This works without a quorum,
         unless the node knows the topic as durable: it then stores the event too. Use `publish` for an event that must
-        be stored. `docs/events.md` is the guide.
+        be stored. `docs/guide/events.md` is the guide.
 
         Args:
             topic: The name of the topic, of 1 to 255 bytes.
@@ -525,7 +525,7 @@ class Cluster:
 
         With `durable`, the workers of a consumer group share the events of one durable topic. Each event comes again
         until a worker acknowledges it, as `Event` shows. If the durable topic does not exist yet, this logs a
-        warning and returns, and the stream waits for the topic. `docs/events.md` and `docs/jobs.md` are the guides.
+        warning and returns, and the stream waits for the topic. `docs/guide/events.md` and `docs/guide/jobs.md` are the guides.
 
         Args:
             topics: A topic or a list of topics. `*` matches one part between dots, and a final `>` matches one or more.

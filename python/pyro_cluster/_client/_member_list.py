@@ -1,4 +1,4 @@
-"""Merges the deltas that the nodes send into the list of a group's members (docs/node-api.md#deltas-of-a-group)."""
+"""Merges the deltas that the nodes send into the list of a group's members (core/PROTOCOL.md#deltas-of-a-group)."""
 
 from __future__ import annotations
 

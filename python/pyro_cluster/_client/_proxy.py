@@ -211,7 +211,7 @@ class Proxy(_Base):
     - `RemoteError` if the method raised an exception whose class this process has not imported.
 
     A `with` block keeps one connection for all its calls. You need that only for a stock Pyro5 class that has one
-    instance for each connection. `docs/python.md` and `docs/retries.md` are the guides.
+    instance for each connection. `docs/guide/calling.md` and `docs/guide/failures.md` are the guides.
 
     Example:
         ```python

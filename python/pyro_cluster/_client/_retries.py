@@ -366,7 +366,7 @@ class Retries:
         group.has_warned_of_silence = True
         log.warning(
             "a call of %s.%s is open at %d silent members, and goes to another. If this or another method holds the "
-            "GIL for long, see docs/serve-a-model.md#methods-that-hold-the-gil",
+            "GIL for long, see docs/guide/serving.md#methods-that-hold-the-gil",
             *(group.name, call.name, len(call.attempts)),
         )
 

@@ -1,4 +1,4 @@
-"""The error codes of docs/node-api.md that this package branches on."""
+"""The error codes of core/PROTOCOL.md that this package branches on."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The binary arguments and results of Pyro.EventService, as docs/node-api.md specifies them."""
+"""The binary arguments and results of Pyro.EventService, as core/PROTOCOL.md specifies them."""
 
 from __future__ import annotations
 

@@ -30,7 +30,7 @@ from ._values import JSON, SERPENT
 _CHANGED = (
     "it would arrive with another value, because a serializer, a validator or a __post_init__ changes it on its way. "
     "Let that code keep a value that it has made, or move it into the method: "
-    "see docs/typed.md#when-your-code-changes-a-value"
+    "see docs/guide/types.md#when-your-code-changes-a-value"
 )
 
 

@@ -27,7 +27,7 @@ _WITH_HIDDEN_CONTENT = (
     "pandas._libs.arrays.NDArrayBacked",
     "pandas._libs.missing.NAType",
 )
-_ADVICE = "see docs/values.md#numpy-and-pandas"
+_ADVICE = "see docs/reference/values.md#numpy-and-pandas"
 _NANOSECONDS = "would lose its nanoseconds, so round it to microseconds"
 
 

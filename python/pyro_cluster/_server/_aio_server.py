@@ -28,7 +28,7 @@ class Server:
 
     `async` methods run on the current event loop, and plain methods run in threads. Entering the block listens and
     joins. Leaving it shuts the server down gracefully, also when its task is cancelled. A server can be entered only
-    once, and installs no signal handler. `docs/python-server.md` is the guide.
+    once, and installs no signal handler. `docs/guide/serving.md` is the guide.
 
     It takes the arguments of `serve`, which explains them. Interceptors return plain context managers here too.
 

@@ -29,7 +29,7 @@ def atomic(target: Any) -> Any:
 
     The method that a client calls decides. The methods that it calls in turn are part of its transaction, whether they
     are marked or not. A rollback undoes only the state of the object, and not what the method did to files, databases
-    or other objects. `docs/state.md` is the guide.
+    or other objects. `docs/guide/state.md` is the guide.
 
     A call is also rolled back if an interceptor raises after the method has returned, or if its result cannot be
     encoded. A rollback loads the object anew, so `__setstate__` runs, and a thread that has kept `self` is left with an

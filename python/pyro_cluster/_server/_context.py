@@ -102,7 +102,7 @@ class CallInfo:
         """Publish an event to a durable topic if, and only if, this call of a replicated object commits.
 
         The event commits with the state. It reaches the topic exactly once, in the order of the commits.
-        `docs/replicated-events.md` is the guide.
+        `docs/guide/state.md#publish-events` is the guide.
 
         Args:
             topic: The name of a durable topic, which must exist already.

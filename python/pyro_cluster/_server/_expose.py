@@ -51,7 +51,7 @@ def typed(cls: type | bool) -> Any:
     """Check the type hints of a class strictly, or with `@pc.typed(False)` switch them off.
 
     Hints work without this decorator: dataclasses, pydantic models, enums, `Decimal`, `datetime` and more arrive as
-    they were sent, if the client passes the class to `Cluster.proxy`. `docs/typed.md` is the guide.
+    they were sent, if the client passes the class to `Cluster.proxy`. `docs/guide/types.md` is the guide.
 
     `@pc.typed` checks the hints when the class is defined. It also checks built-in values, so that `"5"` or `None` for
     an `int` raises `InvalidArgument` in the caller, and the method does not run. Only remote calls are checked.

@@ -51,7 +51,7 @@ class MemoryWatch:
         if tight:
             log.warning(
                 "%s: the container uses %d of its %d MiB of memory. All replicas hold the same state, so they may be "
-                "killed together: raise the limit, or remove data (docs/tables.md#memory-in-a-container)",
+                "killed together: raise the limit, or remove data (docs/guide/state.md#memory)",
                 self._name,
                 tight.used >> 20,
                 tight.limit >> 20,

@@ -101,7 +101,7 @@ def serve(
     return a copy of that data, which it makes while it holds the lock.
 
     This function blocks, and belongs in the main thread. A program that does other things too uses `Server`.
-    `docs/python-server.md` and `docs/state.md` are the guides.
+    `docs/guide/serving.md` and `docs/guide/state.md` are the guides.
 
     Args:
         name: The name under which clients find the object, without spaces and `@`.
@@ -165,7 +165,7 @@ def serve(
             This excludes `replicated`.
         tolerate: Classes whose stored records are loaded although a check refuses them. The refusal becomes a note in
             the status. This can lose data, so save the state first, and read
-            `docs/state-reference.md#overriding-a-refusal`. It overrides neither `allow` nor `state_version`. By
+            `docs/guide/class-changes.md#override-a-refusal`. It overrides neither `allow` nor `state_version`. By
             default it names no class. Subclasses of the named classes are still checked, and a `__setstate__` that
             raises still fails the load. This needs `replicated`.
         client_cert: With `"optional"`, a server with TLS also admits a client without a certificate, if the nodes
@@ -220,7 +220,7 @@ class Server:
 
     It does what `serve` does, within a `with` block or from `start` until `close`. Entering the block raises what
     `start` does. A server can be started only once. It installs no signal handler, so your program must close it on
-    SIGTERM. `docs/python-server.md` is the guide.
+    SIGTERM. `docs/guide/serving.md` is the guide.
 
     It takes the arguments of `serve`, which explains them.
 

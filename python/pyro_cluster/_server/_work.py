@@ -40,7 +40,7 @@ def work(
     for the threads of any thread pool, such as those of `asyncio.to_thread`.
 
     This function blocks, and belongs in the main thread. A program that needs a loop of its own uses
-    `Cluster.subscribe`. `docs/jobs.md` is the guide.
+    `Cluster.subscribe`. `docs/guide/jobs.md` is the guide.
 
     Args:
         topic: The durable topic of the jobs. If it does not exist yet, the worker logs a warning and waits for it.

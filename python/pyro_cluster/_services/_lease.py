@@ -283,7 +283,7 @@ class Lease(BaseLease[threading.Event]):
     TTL. The end of a `with` block closes it. A forked child does not hold the leases of its parent.
 
     A lost lease raises nothing, and stays lost. Wait for `lost`, and then take a new lease and register the names
-    again. `docs/locks.md` is the guide.
+    again. `docs/guide/names-and-locks.md` is the guide.
 
     Attributes:
         id: The id by which the nodes know the lease.

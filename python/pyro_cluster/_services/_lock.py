@@ -248,7 +248,7 @@ class Lock(BaseLock[threading.Event]):
     **A loss does not interrupt your block.** If this process cannot renew the lock within its TTL, another gets it
     while the block keeps running. The end of the block then raises `LockLost`, except in an election or if the block
     itself raises. In long work, check `held` or wait for `lost`. To protect a storage, send `fence` with each
-    write. `docs/locks.md` is the guide.
+    write. `docs/guide/names-and-locks.md` is the guide.
 
     Attributes:
         name: The name of the lock.

@@ -111,7 +111,7 @@ class Event[T = Any](BaseEvent[T]):
     exception goes on to your program. After `ack`, `retry` or `reject`, the end of the block does nothing.
 
     Entering the block raises what `extend` does, so the body does not run for an event that has gone to another worker.
-    A job can still run twice, for example if its worker dies just before the acknowledgement. `docs/jobs.md` is the
+    A job can still run twice, for example if its worker dies just before the acknowledgement. `docs/guide/jobs.md` is the
     guide.
 
     Attributes:

@@ -34,7 +34,7 @@ def read_state(path: Path) -> bytes:
         if start.startswith(_BACKUP):
             raise ValueError(
                 f"{path} is a backup of a cluster, and not the state of one object: restore it into a node of its own "
-                f"(docs/backup.md#restore-a-backup), and run {_SAVE_COMMAND} there"
+                f"(docs/operate/backup.md#restore-a-backup), and run {_SAVE_COMMAND} there"
             )
         has_parts = start == _PARTS
         if not has_parts and not start[_HEAD_BYTES:].startswith(_STATE_START):

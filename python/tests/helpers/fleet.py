@@ -1,4 +1,4 @@
-"""Three nodes and every kind of program, with the flags that they have at each point of docs/security.md.
+"""Three nodes and every kind of program, with the flags that they have at each point of docs/operate/security.md.
 
 All files are in the current directory, and the output of a program is in NAME.log.
 """

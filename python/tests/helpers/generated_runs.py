@@ -33,7 +33,7 @@ def fields_of(value):
 
 
 def spelling(value):
-    """Return what travels for a value that is no record, as docs/typed-reference.md has it."""
+    """Return what travels for a value that is no record, as docs/reference/values.md#values-with-type-hints has it."""
     match value:
         case enum.Enum():
             return value.value

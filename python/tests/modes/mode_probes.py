@@ -37,7 +37,7 @@ def probe(clients=CLIENTS, when=lambda mode: True, is_healthy=True):
 
 
 def has_streams(mode):
-    return not mode.is_replicated  # state.md
+    return not mode.is_replicated  # docs/guide/state.md
 
 
 def has_limits(mode):
@@ -83,7 +83,7 @@ def check_context(client, seen, **otherwise):
 
 
 def check_change_of_failed_call(client, key):
-    is_kept = client.mode.kind != "replicated"  # state.md
+    is_kept = client.mode.kind != "replicated"  # docs/guide/state.md
     assert client.call("take", key) == is_kept
 
 
@@ -211,13 +211,13 @@ def large_value(client, key):
 def record(client, key):
     if isinstance(client, OF_THE_PACKAGE):
         assert client.call("double", Item(key, Decimal("2.50"))) == Item(key, Decimal(5))
-    else:  # typed.md
+    else:  # docs/guide/types.md
         assert client.call("double", {"name": key, "price": "2.50"}) == {"name": key, "price": "5.00"}
 
 
 @probe(when=is_typed)
 def secret_field(client, key):
-    without_hints = {Stock: {"pin": "1234"}, Gateway: {"pin": "**********"}}  # typed.md
+    without_hints = {Stock: {"pin": "1234"}, Gateway: {"pin": "**********"}}  # docs/guide/types.md
     assert client.call("card") == without_hints.get(type(client), Card(pin="1234"))
 
 

@@ -1,4 +1,4 @@
-"""Checks what docs/proxies.md promises, with HAProxy and dnsmasq. "make test-proxy" runs it.
+"""Checks what docs/operate/deploy.md#behind-a-proxy promises, with HAProxy and dnsmasq. "make test-proxy" runs it.
 
 The name of this file does not begin with test_, so pytest collects it only if it is named.
 """

@@ -1,4 +1,4 @@
-"""Follows each procedure of docs/security.md on a running cluster, with secrets, with mTLS and with both.
+"""Follows each procedure of docs/operate/security.md on a running cluster, with secrets, with mTLS and with both.
 
 After each step all connections are broken, and `expectations` are checked. A program is restarted only if the step
 changes its command. "make test-security" provides the network.

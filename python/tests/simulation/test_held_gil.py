@@ -47,7 +47,7 @@ def test_a_call_that_goes_to_a_third_member_causes_one_warning(world, caplog):
     assert len(call.runs) == 3
     (warning,) = warnings(caplog)
     assert warning.startswith("a call of it.slow_read_only is open at 2 silent members")
-    assert warning.endswith("docs/serve-a-model.md#methods-that-hold-the-gil")
+    assert warning.endswith("docs/guide/serving.md#methods-that-hold-the-gil")
 
 
 def test_one_silent_member_causes_no_warning(world, caplog):

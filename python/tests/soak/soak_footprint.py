@@ -22,7 +22,7 @@ TOLERANCES = {
 }
 MONTHS_FOR_A_TREND = 12  # A quarter of a shorter run has too few values to tell growth from chance.
 
-# These processes remember past clients, within the bound in docs/limits.md. The values are their shares of all clients.
+# These processes remember past clients, within the bound in docs/reference/limits.md. The values are their shares of all clients.
 REMEMBERING = dict.fromkeys(NODES, 1) | dict.fromkeys(["bank-0", "bank-1", "vault-0", "vault-1"], 0.5)
 CLIENTS_A_MONTH = 4170
 CLIENTS_REMEMBERED = 100_000

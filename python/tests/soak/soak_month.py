@@ -129,7 +129,7 @@ class ServerChanges:
 
 
 class Credentials:
-    """Replaces the CA, all keys and the programs' secret as docs/security.md says, and restarts nothing."""
+    """Replaces the CA, all keys and the programs' secret as docs/operate/security.md says, and restarts nothing."""
 
     def __init__(self, system):
         self._system = system

@@ -10,7 +10,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Prometheus scrapes no node, so the other alerts cannot fire"
-          description: All nodes are gone from service discovery, or their job label is not pyro-cluster. On Kubernetes, use the PodMonitor of docs/kubernetes-operations.md.
+          description: All nodes are gone from service discovery, or their job label is not pyro-cluster. On Kubernetes, use the PodMonitor of docs/operate/kubernetes.md.
 
       - alert: PyroClusterDown
         # Or, for an hour, a named cluster has gone from service discovery, as when its pods cannot be scheduled.
@@ -67,7 +67,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "no further node may fail"
-          description: Bring the nodes back that are down, or replace them, see docs/operating.md.
+          description: Bring the nodes back that are down, or replace them, see docs/operate/maintenance.md.
 
       - alert: PyroLeaderChangesOften
         # Transfers during an update of three nodes make three.

@@ -33,7 +33,7 @@
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
 {{- /* Kubernetes refuses this too, but only after Helm has changed the other objects. */}}
 {{- if and $.Values.backups.enabled (eq (len .spec.volumeClaimTemplates) 1) }}
-{{- fail "running nodes cannot gain the volumes of backups.enabled, which values-production.yaml also sets. To keep their data, see docs/kubernetes-operations.md#back-up-and-restore. To discard a trial, uninstall it and delete its volumes, which a new installation would take over: see docs/kubernetes-operations.md#remove" }}
+{{- fail "running nodes cannot gain the volumes of backups.enabled, which values-production.yaml also sets. To keep their data, see docs/operate/kubernetes.md#back-up-the-cluster. To discard a trial, uninstall it and delete its volumes, which a new installation would take over: see docs/operate/kubernetes.md#remove-a-cluster" }}
 {{- end }}
 {{- end }}
 {{- if and .Values.restore.from .Release.IsUpgrade }}
@@ -56,7 +56,7 @@
 {{- $missing = append $missing "TLS between the nodes (tls.mode=required)" }}
 {{- end }}
 {{- if and $missing (not .Values.insecure) }}
-{{- fail (printf "the values lack %s. With cert-manager, a new installation needs only --set certManager.enabled=true,tls.mode=required,clientTLS.mode=required,clientTLS.verifyClients=true,clientTLS.toServers=true: see docs/kubernetes-security.md. For a trial, or until you have secured a running cluster, set insecure=true" (join " and " $missing)) }}
+{{- fail (printf "the values lack %s. With cert-manager, a new installation needs only --set certManager.enabled=true,tls.mode=required,clientTLS.mode=required,clientTLS.verifyClients=true,clientTLS.toServers=true: see docs/operate/kubernetes.md#secure-the-cluster. For a trial, or until you have secured a running cluster, set insecure=true" (join " and " $missing)) }}
 {{- end }}
 {{- end }}
 
@@ -66,7 +66,7 @@
 {{- with lookup "networking.k8s.io/v1" "NetworkPolicy" .Release.Namespace (include "pyro-cluster.name" .) }}
 {{- range .spec.ingress }}
 {{- if or (not .from) (has (dict "namespaceSelector" dict) .from) }}
-{{- fail "the installed NetworkPolicy admits everybody, and this upgrade would admit only the nodes' namespace. Set networkPolicy.from to those who connect, including Prometheus: [{podSelector: {}}] is this namespace, and [{namespaceSelector: {}}] is every pod. See docs/kubernetes-security.md#limit-who-can-connect" }}
+{{- fail "the installed NetworkPolicy admits everybody, and this upgrade would admit only the nodes' namespace. Set networkPolicy.from to those who connect, including Prometheus: [{podSelector: {}}] is this namespace, and [{namespaceSelector: {}}] is every pod. See docs/operate/kubernetes.md#limit-who-can-connect" }}
 {{- end }}
 {{- end }}
 {{- end }}

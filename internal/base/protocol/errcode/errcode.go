@@ -1,4 +1,4 @@
-// Package errcode has the stable codes of the errors that clients branch on.  docs/node-api.md lists
+// Package errcode has the stable codes of the errors that clients branch on.  core/PROTOCOL.md lists
 // them, and python/pyro_cluster/_codec/_codes.py is the same for Python.
 //
 // Stock Pyro knows these errors only by how their messages begin.  So those prefixes are stable

@@ -1,5 +1,5 @@
 // Package versions recognizes stored data and peers of another version of the program.
-// docs/formats.md lists the formats and their version marks.
+// cluster/DESIGN.md#stored-formats lists the formats and their version marks.
 package versions
 
 import (

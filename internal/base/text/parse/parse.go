@@ -1,4 +1,4 @@
-// Package parse reads the values that people type in flags, variables and files.  docs/input.md
+// Package parse reads the values that people type in flags, variables and files.  docs/reference/cli.md#syntax
 // lists the spellings.
 //
 // Every parser ignores surrounding white space.  An error says what is wanted and does not repeat

@@ -325,7 +325,7 @@ class Record(Shape):
         return Renamed(
             f"this {self.cls.__name__} has the unknown field `{old}` and lacks `{new.key}`, as after a rename. "
             f"If it is one, {self._advice_for_rename(old, new)}. If not, declare `{old}` as an optional field too, "
-            "or stop sending it: see docs/typed.md#renaming-a-field"
+            "or stop sending it: see docs/guide/types.md#renaming-a-field"
         )
 
     def _advice_for_rename(self, old: str, new: Field) -> str:

@@ -44,7 +44,7 @@ class Table(MutableMapping[K, V]):
     Keys are `str`, `bytes`, `int`, `None`, `UUID`, `date`, `datetime`, and plain tuples of these. A value cannot
     contain another table. In a server, adding, replacing or deleting an entry raises `TypeError` in a `read_only`
     method and while no call runs. A value that is read while no call runs is a copy, which is never saved.
-    `docs/tables.md` is the guide.
+    `docs/guide/state.md#tables` is the guide.
 
     A background thread may read a table, but it can see a call's changes before they are committed, and its loop raises
     `RuntimeError` if a call adds or deletes a key. The served object's `__setstate__` runs after each write, so do not

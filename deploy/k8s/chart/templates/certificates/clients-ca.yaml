@@ -35,7 +35,7 @@ and the Issuer here signs with an intermediate CA.
 {{- $confirmation := $present.issuer | default $present.secret }}
 {{- $isConfirmed := has (toString .Values.certManager.replacesIssuer) (list $confirmation $present.secret) }}
 {{- if and $present.isMounted (not (or $keepsCA $isTrusted $isConfirmed)) }}
-{{- fail (printf "the nodes trust the CA in the Secret %s. The chart would sign with another one, %s in the namespace %s, which would shut out all clients and servers. See docs/kubernetes-security.md#change-the-issuer for how to keep the CA, or confirm with certManager.replacesIssuer=%s" $present.secret $root $home $confirmation) }}
+{{- fail (printf "the nodes trust the CA in the Secret %s. The chart would sign with another one, %s in the namespace %s, which would shut out all clients and servers. See docs/operate/kubernetes.md#change-the-issuer for how to keep the CA, or confirm with certManager.replacesIssuer=%s" $present.secret $root $home $confirmation) }}
 {{- end }}
 {{- end }}
 

@@ -9,7 +9,7 @@
 {{- $present := $certificate.issuer }}
 {{- $isConfirmed := has (toString .Values.certManager.replacesIssuer) (list $present $certificate.secret) }}
 {{- if and $present (ne $present $issuerRef.name) (not $isConfirmed) }}
-{{- fail (printf "the nodes have a certificate of the issuer %s. With %s they would shut out all clients and servers, unless both issuers have the same CA. See docs/kubernetes-security.md#change-the-issuer, and confirm with certManager.replacesIssuer=%s" $present $issuerRef.name $present) }}
+{{- fail (printf "the nodes have a certificate of the issuer %s. With %s they would shut out all clients and servers, unless both issuers have the same CA. See docs/operate/kubernetes.md#change-the-issuer, and confirm with certManager.replacesIssuer=%s" $present $issuerRef.name $present) }}
 {{- end }}
 {{- include "pyro-cluster.leaf" (dict "root" . "name" $secrets.serving.secret "commonName" (print $name "-node") "issuerRef" $issuerRef) }}
   usages: [digital signature, client auth, server auth] # a node also calls servers
