@@ -14,9 +14,9 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/display"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/backup"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/escape"
-	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
 // stoppedRow is the data directory of a stopped node as it is printed.
@@ -169,10 +169,7 @@ func planRecovery(dirs []string) (*recovery, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.Chosen, r.BadSegments = best.Dir, best.BadSegments
-	for t := range best.View.Topics(naming.ReplicatedPrefix) {
-		r.Suspended = append(r.Suspended, strings.TrimPrefix(t.Name, naming.ReplicatedPrefix))
-	}
+	r.Chosen, r.BadSegments, r.Suspended = best.Dir, best.BadSegments, backup.SuspendedObjects(best.View)
 	for _, id := range best.Voters {
 		if !slices.ContainsFunc(all, func(s *cluster.Stopped) bool { return s.Node == id }) {
 			r.Missing = append(r.Missing, id)
@@ -223,8 +220,6 @@ func (r *recovery) explain() string {
 	escape.Fprintf(&b, `%s is now that of node %s, the first of the new cluster %s.  The old data is in %s.
 Stop all other nodes, and start it with "pyro-cluster server --data-dir %s".  Give the others empty directories, and its address in --join.
 `, r.Chosen, r.Node, r.Cluster, r.OldData, display.ShellWord(filepath.ToSlash(r.Chosen)))
-	for _, object := range r.Suspended {
-		escape.Fprintf(&b, "The replicated object %s is suspended until you run \"pyro-cluster replicate resume %s\".\n", object, display.ShellWord(object))
-	}
+	backup.WriteSuspended(&b, r.Suspended)
 	return b.String()
 }

@@ -282,9 +282,11 @@ Replicated Python objects are suspended until "pyro-cluster replicate resume".  
 				Names        int      `json:"names"`
 				Topics       int      `json:"topics"`
 				WithoutState []string `json:"without_state"`
-			}{dir, id.Cluster, id.Node, b.View.Count(), len(topicsOf(b.View)), reportMissingStates(cmd, b.View)}
+				Suspended    []string `json:"suspended,omitempty"`
+			}{dir, id.Cluster, id.Node, b.View.Count(), len(topicsOf(b.View)), reportMissingStates(cmd, b.View), SuspendedObjects(b.View)}
 			return e.Print(cmd.OutOrStdout(), value, func(w io.Writer) {
 				escape.Fprintf(w, "restored %s and %s to %s: node %s of the new cluster %s\n", display.Count(value.Names, "name"), display.Count(value.Topics, "durable topic"), dir, id.Node, id.Cluster)
+				WriteSuspended(w, value.Suspended)
 			})
 		},
 	}

@@ -56,3 +56,18 @@ func reportMissingStates(cmd *cobra.Command, v *fsm.View) []string {
 	}
 	return objects
 }
+
+// SuspendedObjects returns the replicated objects that a restore or a recovery of v suspends.
+func SuspendedObjects(v *fsm.View) (objects []string) {
+	for t := range v.Topics(naming.ReplicatedPrefix) {
+		objects = append(objects, strings.TrimPrefix(t.Name, naming.ReplicatedPrefix))
+	}
+	return objects
+}
+
+// WriteSuspended tells the operator how to resume each object.
+func WriteSuspended(w io.Writer, objects []string) {
+	for _, object := range objects {
+		escape.Fprintf(w, "The replicated object %s is suspended until you run \"pyro-cluster replicate resume %s\".\n", object, display.ShellWord(object))
+	}
+}

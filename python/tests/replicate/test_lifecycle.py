@@ -94,7 +94,8 @@ def test_restored_cluster_leaves_live_members_alone(world):
     with LocalCluster(nodes=1, env={"PCLUSTER_TIMEOUT": f"{TIMEOUT}s"}) as drill:
         drill.kill(0)
         shutil.rmtree(drill._dir / "0")
-        drill.run("restore", backup, "--data-dir", str(drill._dir / "0"))
+        printed = drill.run("restore", backup, "--data-dir", str(drill._dir / "0"))
+        assert f"pyro-cluster replicate resume {world.name}" in printed
         drill.start(0)
         restored = World(drill, world.mode, world.directory)
         restored.name = world.name

@@ -78,8 +78,8 @@ class OldStrings:
             f"{place} is a string or a number in the form of {cls.__qualname__}, and release 0.10 or older has written the state. "
             f"There {self._converted[cls]} got such values, and now it gets instances of {cls.__qualname__}, which do "
             "not equal them: mark the class with @pc.typed(False) to keep them. Or convert the stored values in "
-            "__setstate__, and mark it with @pc.typed. That mark alone is right if the methods store str(value) "
-            "themselves, or if the value was no such argument"
+            "__setstate__, raise state_version, and mark it with @pc.typed. That mark alone is right if the methods "
+            "store str(value) themselves, or if the value was no such argument"
         )
 
 
