@@ -85,7 +85,7 @@ coverage: build venv ## how much of each Go package and Python file the quick te
 	scripts/in-memory.sh scripts/coverage.sh -n 3 -m '$(PLAIN)'
 
 .PHONY: venv venv-run venv-test
-venv:
+venv: ## install all Python packages that the targets need into .venv
 	@scripts/venv.sh dev
 venv-run venv-test: venv-%:
 	@scripts/venv.sh $*

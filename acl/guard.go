@@ -180,7 +180,7 @@ func (g *Guard) CheckCall(ctx context.Context, object, method string) error {
 // [core.DaemonOptions].Forward.
 //
 // The requests of a multiplexing client are relayed without being parsed, but only while that
-// client may call everything.
+// client may call everything.  Any other client sends one request at a time through the router.
 func (g *Guard) Forward(next ForwardFunc) ForwardFunc {
 	return func(ctx context.Context, v *core.Visitor) (core.Forwarder, error) {
 		if err := g.ready(ctx); err != nil {

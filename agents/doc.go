@@ -25,7 +25,8 @@
 // got the agent is its fencing token.
 //
 // A hop is one such update.  A host learns of arriving agents by watching the entries that name it.
-// An agent starts in no other way.
+// An agent starts in no other way.  Each hop is also an entry in the history of names, so with many
+// agents that history reaches less far back.
 //
 // A host holds its name under a lease.  When the lease expires, the name is removed and the other
 // hosts see that.  They divide its agents among themselves, and restart each from its last saved

@@ -30,7 +30,8 @@ type Options struct {
 	// TTL is the TTL of the host's lease: how long after its death other hosts take over its
 	// agents.  Zero means 5 s.
 	TTL time.Duration
-	// Memory is the memory limit of a running agent, in bytes; zero means 64 MiB.
+	// Memory is the memory limit of a running agent, in bytes; zero means 64 MiB.  It does not
+	// cover the agent's stack, which can take up to 100 MB, or compilation.
 	Memory int
 	// Time is how long an agent may compute in one visit; waiting for replies does not count.  Zero
 	// means 10 s.  It may sleep for 60 times as long.

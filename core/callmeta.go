@@ -109,7 +109,7 @@ func (v *callMeta) fitsPacked() bool {
 
 // annotationForwarded marks the CONNECT of a daemon that forwards calls.  Its data is the client's
 // address.  The receiver does not forward again, which prevents loops.  In CONNECTOK it is empty, and
-// tells the client that its calls run elsewhere.
+// tells the client that its calls run elsewhere.  Use the address only for logs, because a client can forge it.
 const annotationForwarded = servedcall.ForwardedAnnotation
 
 // isUserAnnotation reports whether a program may annotate a reply with an id: it has four ASCII

@@ -17,6 +17,7 @@ type ProxyOptions struct {
 	Serializer string
 	// Formats are custom serializers that Serializer can name, for servers that have them too
 	// ([DaemonOptions].Formats).  Their ids and names must differ from those of package python.
+	// Their calls are neither multiplexed nor routed, and registered objects do not become proxies.
 	Formats []python.Serializer
 	// SerpentBytesRepr makes bytes in serpent requests arrive in Python as bytes, not as a base64
 	// dict.  The environment variable PYRO_SERPENT_BYTES_REPR turns it on too, as in Pyro5.
@@ -79,7 +80,8 @@ type ProxyOptions struct {
 	// guarantee otherwise.
 	AwaitOneway bool
 	// Protocol is the version of Pyro's protocol: 502 is Pyro5's, 48 is Pyro4's.  Zero means 502,
-	// or 48 with a server that answers in it.
+	// or 48 with a server that answers in it.  Protocol 48 has no multiplexing, does not send the
+	// deadline, and limits a message's annotations to 64 KiB.
 	Protocol int
 	// HMACKey is Pyro4's _pyroHmacKey.  It selects protocol 48, signs requests and verifies
 	// replies.

@@ -48,7 +48,8 @@ func (e *ResolveError) CallOutcome() CallOutcome { return e.Outcome }
 // *[ResolveError].
 //
 // The proxy may point to any server that can know the reply: the one that was called, or one with
-// the same cache directory ([AnswerOptions]).
+// the same cache directory ([AnswerOptions]).  If it keeps asking such a neighbor while the call runs,
+// the neighbor takes the called server for hung, and fences the calls that it has not started.
 func (p *Proxy) Resolve(ctx context.Context, id CallID, out any) error {
 	v := newCall("", out, nil)
 	defer v.Free()

@@ -26,7 +26,8 @@ type DaemonOptions struct {
 	MaxConnections int
 	// MaxConnectionsPerClient limits the connections of one client in the same way.  A client is
 	// identified by its principal if ValidateHandshake set one, else by its certificate's common
-	// name, else by its host (the /64 of an IPv6 address).  Zero means MaxConnections.
+	// name, else by its host (the /64 of an IPv6 address).  Zero means MaxConnections.  Calls that come
+	// through the router count as those of the node that forwarded them.
 	MaxConnectionsPerClient int
 	// MaxRate is the rate limit of a client, in calls a second.  Excess requests are delayed, not
 	// rejected.  Zero means no limit.  Independently of it, an overloaded daemon serves clients by
@@ -96,6 +97,9 @@ type DaemonOptions struct {
 	// TLSOptional also accepts clients without TLS, and so without a certificate, while clients
 	// migrate one by one.  The host of each such client is logged once, and Observer gets
 	// [ConnPlainOpened].
+	//
+	// Meanwhile Go clients and the router skip the members whose use of TLS differs from their own, but
+	// a stock client's lookup may return such a member.
 	TLSOptional bool
 	// Methods and attributes that are iterators (iter.Seq, iter.Seq2) are item streams for callers
 	// (Pyro5 docs, "Item streaming"). An iterator runs only while an item is asked for; it stops,

@@ -45,7 +45,7 @@ type Event struct {
 	ID, Key string
 	// Lost is the number of events that retention or a purge dropped before the durable
 	// subscription had handled them. The next event that it delivers, to any subscriber, carries
-	// the count.
+	// the count. After a change of leader, the same gap may be reported twice.
 	Lost uint64
 	// Attempt is the number of this delivery to a durable subscription, from 1. It is zero for other
 	// events.

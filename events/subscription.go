@@ -85,7 +85,8 @@ type readResult struct {
 
 // Subscribe returns once a node has the subscription. It then receives the events that are
 // published at any node. The context bounds only the call, not the subscription. The error is a
-// [python.PermissionError] if the ACL denies any of the topics.
+// [python.PermissionError] if the ACL denies any of the topics. An event arrives once, however many
+// of the patterns match it.
 func (c *Client) Subscribe(ctx context.Context, opts SubscribeOptions) (*Subscription, error) {
 	options, err := opts.check()
 	if err != nil {

@@ -245,7 +245,8 @@ func (c *Client) TopicStatus(ctx context.Context, topic string) (TopicStatus, er
 // it starts at the oldest retained event. The error wraps [ErrOffsetOutOfRange] if from is beyond
 // the offset of the next event.
 //
-// The cluster keeps no state about readers. To continue, pass the offset after the last event.
+// Read works without a quorum. The cluster keeps no state about readers. To continue,
+// pass the offset after the last event.
 func (c *Client) Read(ctx context.Context, topic string, from uint64) ([]Event, error) {
 	for {
 		events, err := c.readOnce(ctx, topic, from, protocol.MaxReplyBytes, readWait)

@@ -58,7 +58,7 @@ type Options struct {
 	// its timeout, unless NoHedging is set.
 	Zone string
 	// Pick is the load-balancing policy; nil means power of two choices, by weights, latencies and
-	// calls in flight, with outlier detection.
+	// calls in flight, with outlier detection.  Under any other policy, a call queues at a busy member.
 	Pick Picker
 	// Subset is how many members of a large group this proxy calls (subsetting), so that thousands
 	// of clients do not all connect to thousands of servers.  Each proxy chooses its subset at

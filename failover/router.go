@@ -26,6 +26,16 @@ import (
 // run or may run twice.  For an [expose.Once] method the client gets the cached reply.  Otherwise
 // it gets a ConnectionClosedError, as from a server that died.
 //
+// The router asks for that reply with its own handshake, which the members must accept.  A result
+// from [expose.Options].Outcome travels as msgpack, so its tuples and sets arrive as lists.
+//
+// A client with an open item stream loses it when [core.Unavailable] moves the client to another
+// member.  A stock client stays with its node, and keeps waiting there if that node is cut off.
+//
+// If the network drops the connection to a healthy member, the call waits for TCP's timeout of 10 s or
+// more.  The router buffers one request and one reply for each client, so a slow member delays only its
+// own clients.  Apart from streams, a client's calls of Pyro.Daemon go to the router's daemon.
+//
 // A call that reaches no member fails after [Options].CallTimeout, five seconds by default.
 // The default for a one-way call is a minute, since its sender would not learn of the loss.
 // AttemptTimeout does not apply, so a method may run for any time.  Nor do RetryOn and HedgeAfter, because

@@ -7,7 +7,8 @@ import "slices"
 // A step forward also advances the timestamps that determine when events and sessions expire.
 // Timestamps that users see stay, because they were right.  A step backward clamps every timestamp
 // that would lie in the future, so that it starts to age now.  The timestamps in the files of events
-// never change.
+// never change, so events from the future stay for one more retention period.  A delayed job waits for
+// the rest of its delay, whereas the history of names does age by a step forward.
 func (t *txn) setClock(to int64) {
 	defer t.edit(t.entries.edit)
 	t.edit(0) // the loops below change the trees that they iterate over

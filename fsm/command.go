@@ -199,7 +199,8 @@ const (
 // remembers more ids of events, see olderIDsFormat, and allows more drains, see standbyFormat.
 //
 // Stored data: release 0.1 wrote format 0, 0.2 format 3, 0.3 format 4, 0.4 format 6, 0.5 format 7,
-// 0.6 and 0.7 format 8, and 0.8 to 0.10 format 9.
+// 0.6 and 0.7 format 8, and 0.8 to 0.10 format 9.  Their snapshots have the versions 2, 7, 8, 10, 11,
+// 12 and 13.
 const Format = 10
 
 // MinFormat is the lowest format with which the services of a node work.  The state machine itself

@@ -23,7 +23,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/traffic"
 )
 
-// The baselines: other ways to do the same work on the same machine, under the same load.
+// The baselines: other ways to do the same work on the same machine, under the same load.  They run
+// without TLS, even with --secure.
 const (
 	baselineRawTCP = "rawtcp" // the same bytes back and forth on a socket, nothing more
 	baselinePyro5  = "pyro5"  // the same calls of a stock Pyro5 daemon in Python

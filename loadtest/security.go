@@ -20,6 +20,7 @@ import (
 )
 
 // pki is the directory with the certificates of a secured testbed.  It is empty without --secure.
+// It is deleted with the testbed's directory when the run ends.
 type pki string
 
 // secure makes the certificates, and gives them and the ACL to the nodes and to the run's own clients.

@@ -23,6 +23,9 @@ import (
 // once.  The members then do what replicas do (package replica): the old one finishes its calls and
 // gives the role up, and the new one holds its calls back until then, unless the old one is dead or
 // silent.  They communicate by an [activeMark].  A stock server sets none, so nobody waits for it.
+//
+// The old member also closes its connections.  A stock proxy therefore gets one ConnectionClosedError, and
+// looks the name up again at its next call.
 
 const (
 	// settleTime is how long the old member keeps serving, so that clients learn of the change.  A

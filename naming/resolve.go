@@ -131,7 +131,8 @@ func (c *Client) single(ctx context.Context, name string) (failover.Group, error
 //
 // A URI with the address of a name server is resolved there.  If that is one of this client's
 // nodes, under any name, any of them may answer.  Another name server gets neither the Handshake nor
-// the Credentials of this client.
+// the Credentials of this client.  If the address is a load balancer in front of the nodes, add it to the
+// client's addresses, or each call costs one refused handshake.
 func (c *Client) Resolve(ctx context.Context, uri python.URI) (python.URI, error) {
 	if uri.Protocol == "PYRO" {
 		return uri, nil

@@ -116,7 +116,7 @@ func seedOf(event [16]byte, place int) (seed [32]byte) {
 
 // Now returns the time of the call that ctx belongs to, in UTC.  It is the same on all replicas,
 // and never earlier than that of the previous call.  In a read-only method, and outside of calls,
-// it is [time.Now].
+// it is [time.Now].  If the cluster's time steps back, a write's time stands still until that has caught up.
 func Now(ctx context.Context) time.Time {
 	if c, ok := ctx.Value(orderedKey{}).(*orderedCall); ok {
 		return c.now

@@ -19,7 +19,7 @@ type validator = func(ctx context.Context, handshake any) (any, error)
 
 // admitting wraps a daemon's validator, which may be nil, so that clients connect only to a replica that takes calls.  The
 // sender of a one-way call would not learn that the call was refused, but it notices a refused connection.  Only
-// stock clients also get in during a takeover.
+// stock clients also get in during a takeover.  If that takeover fails, their waiting one-way calls are lost.
 func admitting(e engine, validate validator) validator {
 	return func(ctx context.Context, handshake any) (any, error) {
 		if !admits(ctx, e) {

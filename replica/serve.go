@@ -55,6 +55,7 @@ type Options struct {
 	// SaveEvery, with Primary, replicates the state asynchronously at this interval.  Calls are
 	// faster then, but changes since the last save are lost when the active replica dies.  Zero
 	// saves each change before its reply.  With Atomic, a call that fails is still undone at once.
+	// Without Atomic, a call whose state cannot be saved is rolled back although it was acknowledged.
 	SaveEvery time.Duration
 	// Version names the build.  In active mode only replicas of one build serve at a time, and the others wait
 	// as standbys.  It has at most 48 bytes, and no spaces.  The default identifies a clean VCS revision with
@@ -92,6 +93,9 @@ const (
 //
 // The replicas deduplicate a client's retries until an hour after its last call, and keep up to 64 MiB of results
 // for that.  They refuse retries beyond these limits.  A replica needs memory for two copies of its snapshot.
+//
+// If the nodes' disks are full, a write fails as not executed.  In primary mode its outcome is unknown, and
+// reads may fail too.
 //
 // # The state
 //

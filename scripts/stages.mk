@@ -2,6 +2,7 @@
 
 FUZZTIME ?= 20s
 VALUES ?= 5000
+# The absolute path of the binary that the soak's nodes run.
 SOAK_PROGRAM ?= $(CURDIR)/bin/pyro-cluster
 SEED ?= 0
 PROFILE ?= lan

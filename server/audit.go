@@ -51,6 +51,7 @@ func (n *Node) auditUnauthenticated(r *http.Request) {
 }
 
 // auditTLSLogin records a client of the Pyro port that has failed in the TLS handshake.
+// Such failures on the HTTP port are not recorded.
 func (n *Node) auditTLSLogin(peer net.Addr, fault string) {
 	n.auditFailedLogin("pyro", fmt.Sprint(peer), fault)
 }

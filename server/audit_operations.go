@@ -24,6 +24,7 @@ type auditedMethod struct {
 
 // auditedMethods are the methods that administer the cluster, or that delete, replace or export data.
 // The state machine's changes do not say who has called them, so the node that takes the call records it.
+// For a call through the gateway, the line names the node, and the "allowed" line before it names the user.
 var auditedMethods = map[string]auditedMethod{
 	"Pyro.NameServer.set_rules":   {fallback: nameserver.RulesDocument},
 	"Pyro.NameServer.set_drained": {target: "group", params: []string{"member", "drained"}},

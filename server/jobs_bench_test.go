@@ -29,6 +29,9 @@ const (
 
 // BenchmarkWaitingJobs publishes a million delayed jobs to one group.  It prints the memory that they take in a node,
 // the size and the times of its snapshot, and the rate of other jobs.  Run it with -benchtime 1x -timeout 30m.
+//
+// The topic and each group have their own record of a waiting job, so a further group adds up to half of the
+// memory and of the snapshot.  Go's collector may let the heap grow to twice what is live.
 func BenchmarkWaitingJobs(b *testing.B) {
 	c := servertest.Start(b, benchNodes, func(_ int, cfg *server.Config) { cfg.Profile = cluster.ProfileWAN })
 	client, err := events.NewClient(c.Addrs(), events.ClientOptions{})

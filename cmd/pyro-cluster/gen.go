@@ -14,8 +14,9 @@ func newGen(*env.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "gen --type INTERFACE [DIRECTORY]",
 		Short: "Generate a typed proxy and a skeleton from a Go interface",
-		Long: `gen reads an interface from the Go package in DIRECTORY (by default the current directory), and generates a Go file. For an interface
-named Calculator, the file contains:
+		Long: `gen reads an interface from the Go package in DIRECTORY (by default the current directory), and generates a Go file.
+
+For an interface named Calculator, the file contains:
 
   NewCalculatorProxy     returns a Calculator whose methods call a remote object or object group through a proxy
   CalculatorServant      wraps any Calculator in an object that a daemon can serve

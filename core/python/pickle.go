@@ -25,7 +25,8 @@ import (
 // has no pickle.
 
 // Pickle reads pickles of the protocols 2 to 5 and writes protocol 2, which every Python reads.
-// Dill and cloudpickle write plain data in the same way.
+// Dill and cloudpickle write plain data in the same way.  Times are written as text, and classes that
+// Pyro4 lacks cannot be written.
 type Pickle struct {
 	Options
 	id   uint8 // serializer id in protocol 48

@@ -32,6 +32,9 @@ import "time"
 // An encoding.TextMarshaler is written as text, and a time.Duration as seconds.  Functions, channels
 // and structs without exported fields are errors.
 //
+// Go decodes objects at any depth.  Stock Pyro5 decodes an object inside another object only with
+// msgpack, and with marshal it cannot write an object inside a list or a dict.
+//
 // Sets and tuples become lists in json and msgpack; serpent turns bytes into a dict of base64 text,
 // which [Convert] undoes when a []byte is asked for.
 //

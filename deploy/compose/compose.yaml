@@ -1,5 +1,6 @@
 # Three nodes and three replicas of the README's bank, for trying things out: nothing is encrypted, and nobody
 # is authenticated. docs/install.md says how to build the two images. The web UI is at http://localhost:9093/.
+# "podman-compose down" keeps the accounts, unless you add --volumes.
 name: pyro-cluster
 
 x-node: &node

@@ -142,6 +142,7 @@ func (r *authorizer) mayReceive(ctx context.Context, topic string, by ...string)
 //
 // A subscription does not say who has asked for which topic, so every subscriber that may receive the topic counts.
 // A subscriber without the permission can therefore stop the delivery, but it could also unsubscribe the callback.
+// A topic stays subscribed when its subscriber loses the permission for it, so that topic must be unsubscribed too.
 func (r *authorizer) mayCallBack(ctx context.Context, callback python.URI, method, topic string, by ...string) bool {
 	may := func(who, action, name string) bool {
 		allowed, err := r.Allowed(r.As(ctx, who), action)

@@ -448,7 +448,8 @@ func (c *cursor) recordRead(ctx context.Context, err error) {
 
 // claim assigns the events that nobody else holds to a subscriber. Dead are those that have used up
 // their delivery attempts. Unsaved are earlier attempts of the assigned events, which the caller
-// must commit before it delivers them.
+// must commit before it delivers them. So an event whose last attempt has timed out, or whose subscriber
+// has died, becomes a dead letter only when a subscriber next asks for events.
 func (c *cursor) claim(found []fsm.Event, m *member, most int) (events []delivery, dead []death, unsaved []fsm.Failure) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -14,6 +14,8 @@ import (
 
 // When a callback moves, the worker at its new owner queues the events from then on. It makes no call
 // until the worker at the old owner, its predecessor, has finished, provided that the old owner still answers.
+// Nothing waits for a subscription that has ended, so calls can overlap if a callback unsubscribes from
+// everything during a call, and subscribes again.
 const (
 	// removalDelay replaces takeoverDelay if the old owner was removed from the cluster. It cannot be asked
 	// any more, but the callback may still be running its last call.

@@ -1,4 +1,8 @@
-"""An HTTP front end for library.py: uvicorn library_web:app"""
+"""An HTTP front end for library.py: uvicorn library_web:app
+
+It imports Library only for its type hints. To keep the server's code out, move the models and a Protocol with the same
+methods to a module of their own.
+"""
 
 import pyro_cluster as pc
 from fastapi import FastAPI, HTTPException, Request

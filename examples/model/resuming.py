@@ -1,6 +1,8 @@
 """Continues a stream at another member if its server dies.
 
 The new server must read the earlier items within the timeout of one item, so it should not generate them again.
+A server that freezes costs the stream one timeout. With asyncio, the inner loop is
+``async for item in await open_stream(received)``.
 """
 
 from collections.abc import Callable, Iterable, Iterator

@@ -109,7 +109,7 @@ const (
 var serviceTags = map[string]string{protocol.EventsID: eventsTag, protocol.BusID: "class:pyro_cluster.MessageBus"}
 
 // isEvents reports whether name, unless it is registered, means the nodes' event brokers or message
-// buses.
+// buses.  Listings omit these names.
 func (s *Server) isEvents(name string) bool {
 	return serviceTags[name] != "" && s.events != python.URI{}
 }

@@ -228,7 +228,7 @@ class InvalidArgument(TypeError):
 
     Attributes:
         errors: A dict for each fault, with its `"path"` and its `"reason"`, and without the refused value. There are
-            at most 1,000.
+            at most 1,000. A path may contain a dict key, and a reason may be the message of your own validator.
 
     Example:
         ```python

@@ -124,6 +124,8 @@ class LocalReplica[T]:
     def proxy(self, *, caller: str | None = None) -> T:
         """Make a proxy for the object. Its calls have no timeout, and return when they are committed.
 
+        A one-way call returns before it has run, so wait for its effect before you read `published` or `snapshot`.
+
         Args:
             caller: The user that `current_call().caller` names in its calls. By default there is none.
 

@@ -33,6 +33,9 @@ type Lost struct {
 
 // Held pins the events of one moment for a backup.  What the state removes meanwhile stays on disk:
 // a backup with a replicated object's old snapshot but without the calls after it would be useless.
+//
+// Only this node's files are pinned.  A full node gets its missing events from its peers, so its backup
+// fails if a topic drops those events meanwhile.
 type Held struct {
 	repairer *Repairer
 	release  func()

@@ -3,7 +3,8 @@
 # pyro-cluster. Stock Pyro5 and Pyro4 cannot be imported if there is a PYRO_ variable that they do not know.
 
 # For clients: one address that leads to the nodes that are ready. Pyro programs look for a name server
-# at port 9090.
+# at port 9090. Calls that go to a node's own name, such as routed calls of stock clients, can still fail or wait for
+# DNS during a pod's first 30 s. A node with an empty volume joins only once its name resolves to it.
 apiVersion: v1
 kind: Service
 metadata:

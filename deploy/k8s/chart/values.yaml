@@ -10,7 +10,8 @@ insecure: false
 fullnameOverride: ""
 
 # How many nodes: 1 to try things, 3 to survive the loss of one, 5 for two. docs/operate/kubernetes.md says how
-# to have fewer nodes than before: pods that end do not leave the cluster.
+# to have fewer nodes than before: pods that end do not leave the cluster. Do not use "kubectl scale", after which
+# Helm 4 refuses upgrades because of a conflict on .spec.replicas.
 replicas: 3
 
 # What "make image" or "make dist" writes. Give the name under which your registry has it.
@@ -36,6 +37,7 @@ maxMemoryPerClient: 64MiB
 
 # How long a deleted pod keeps running while the other nodes have no quorum without it. A shorter
 # grace period ends the wait, as with "kubectl delete pod --grace-period=1". Clusters of one or two nodes do not wait.
+# The wait does not help if a node fails after another has already stopped.
 quorumWaitSeconds: 600
 
 # Never puts two nodes on one machine, not even during a drain. A pod without a machine of its own stays Pending.
@@ -63,7 +65,8 @@ clientTLS:
   adminSecret: "" # with the tls.crt and tls.key of commands under "kubectl exec"; else they use the node's
 
 # Lets cert-manager issue and renew the certificates for tls and clientTLS, unless you have Secrets for them.
-# Commands under "kubectl exec" then act as "admin", and the PodMonitor as "prometheus".
+# Commands under "kubectl exec" then act as "admin", and the PodMonitor as "prometheus". With a clientTLS Secret of
+# your own, the commands keep their identity until you set clientTLS.adminSecret to RELEASE-user-admin.
 certManager:
   enabled: false
   clients: [] # names of further users; each gets the Secret RELEASE-user-NAME

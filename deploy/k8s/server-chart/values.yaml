@@ -12,6 +12,7 @@ mode: server
 # A replicated object can have 15, since an update needs one spare member.
 replicas: 3
 autoscaled: false # ignores replicas, and leaves the number to your autoscaler
+# In a parent chart, use autoscaled and platformAssignsUser instead of null, which Helm 4.2 ignores there.
 
 # How many new pods an update starts beside the old ones, as a number or a percentage of the replicas.
 # In active mode, the new build of a Go object serves only once all old pods have stopped, so with 1 an update
@@ -83,7 +84,8 @@ shareProcessNamespace: false
 
 # How long a new pod must stay ready before an update stops an old one. If it is not set, it is 15.
 # With less, pods that the nodes cannot reach may replace the good pods of a group. If your program raises
-# its ttl, it notices such a fault later, so add a third of the increase.
+# its ttl, it notices such a fault later, so add a third of the increase. Allow this time for each pod in
+# Helm's --timeout.
 # minReadySeconds: 15
 
 podDisruptionBudget:
@@ -92,6 +94,7 @@ podDisruptionBudget:
 
 # Lets only the nodes, and the peers in "from", call the pods. Everybody may still reach httpPort.
 # The clients of a group call its pods directly, so they must be in "from", or use the nodes' router (--route).
+# The clients of a replicated Go object call its pods directly too. A group proxy does so even with --route.
 # Replicated stock servers always get this policy, because whoever reaches them could replace their state.
 networkPolicy:
   enabled: false

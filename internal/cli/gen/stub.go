@@ -13,7 +13,8 @@ import (
 )
 
 // stubWriter prints the Python file: a Protocol for the interface, and a TypedDict for each struct.  The hints
-// describe values as they arrive in Python, where a nil map is None.
+// describe values as they arrive in Python, where a nil map is None.  With serpent, bytes
+// arrive as a dict, and with serpent and json, times arrive as text.
 type stubWriter struct {
 	s       *service
 	imports map[string]bool // the modules to import

@@ -88,6 +88,8 @@ func newIssue(e *env.Env) *cobra.Command {
 		Long: `issue creates a certificate, DIR/NAME.pem, and its key, DIR/NAME.key, for each NAME.  If a NAME already has a certificate, use --replace to
 reissue it with different hosts or a new key.  To extend a certificate that expires soon, use "tls renew".
 
+There are three kinds of certificate:
+
   --for client   for programs that only make calls.  Servers identify them as NAME
   --for server   for programs that serve objects, and may also make calls
   --for node     for nodes.  Anyone who has such a certificate can add a machine to the cluster

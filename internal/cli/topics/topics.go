@@ -159,7 +159,9 @@ func newInfo(e *env.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "info TOPIC",
 		Short: "Show the offsets and subscriptions of a durable topic",
-		Long: `info shows a topic's oldest and newest offsets and its retention limits. For each durable subscription, it shows three counts:
+		Long: `info shows a topic's oldest and newest offsets and its retention limits.
+
+For each durable subscription, it shows three counts:
 
   PENDING  events that are due and not yet acknowledged
   WAITING  events that are delayed or waiting for a retry

@@ -227,6 +227,7 @@ func (l *List) askOne(source *core.Proxy) ([]node, error) {
 
 // reconnectIfRenewed makes the next poll use a new connection if the client has another certificate.  The
 // nodes see a certificate only in a handshake, so their status would go on warning of the old one.
+// For a stock client, or one that uses GetClientCertificate, the warning stays until the client reconnects.
 func (l *List) reconnectIfRenewed() {
 	if l.opts.TLSSource == nil {
 		return

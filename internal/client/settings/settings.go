@@ -14,7 +14,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/textfile"
 )
 
-// Prefix begins the name of each of our variables.
+// Prefix begins the name of each of our variables.  Pyro5 would fail on an unknown variable that begins with PYRO_.
 const Prefix = "PCLUSTER_"
 
 // DefaultNode is the node of a program without any settings.

@@ -9,6 +9,19 @@
 //	make test-gray
 //	make test-events EVENTS='-v -run TestEvents/restored'
 //
+// The rules are sections of docs/guarantees.md:
+//
+//  1. Slow is not dead.
+//  2. Overload is shed.
+//  3. A planned change is not a crash.
+//  4. An upgrade keeps acknowledged state.
+//  5. A bad call fails alone.
+//  6. Calls do not share an identity.
+//  7. Timeouts hold.
+//  8. Configured guards are enforced.
+//  9. Values arrive intact.
+//  10. When callers suffer, the status says so.
+//
 // A row is a situation, written once, that names its rule and the kinds to which it applies.  It gets
 // a testbed: servers of one kind under a name of their own, and one client of each kind.  Testbeds mostly
 // wait, so they run side by side, on one shared cluster unless they disturb the nodes.

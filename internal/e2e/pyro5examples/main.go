@@ -4,7 +4,7 @@
 //
 // The examples are those of Pyro5's source package, which pip fetches into a folder and whose
 // checksum is pinned.  Everything runs on the loopback interface.  It prints a table, and ends with
-// status 0 only if all went well.
+// status 0 only if all went well.  The examples need the ports 7777, 8080 and 9092.
 package main
 
 import (

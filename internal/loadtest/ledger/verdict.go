@@ -14,7 +14,8 @@ type Verdict struct {
 	Lost    int64 `json:"lost"`    // acknowledged, and never ran
 	Phantom int64 `json:"phantom"` // reported as not executed, and ran
 	Unknown int64 `json:"unknown"` // failed with an unknown outcome; UnknownRan of them ran
-	// UnknownRan and OnewayLost count the outcomes of calls that have no guarantee.
+	// UnknownRan and OnewayLost count the outcomes of calls that have no guarantee.  On Windows a run ends by
+	// killing its servers, so OnewayLost includes the calls that were still queued there.
 	UnknownRan int64 `json:"unknown_ran"`
 	OnewayLost int64 `json:"oneway_lost"` // written, and never ran
 	Strangers  int64 `json:"strangers"`   // ledger entries with this run's id that match no call

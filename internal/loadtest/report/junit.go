@@ -37,7 +37,8 @@ type junitReason struct {
 const junitTime = "2006-01-02T15:04:05"
 
 // WriteJUnit writes a JUnit report.  It has a test case for each condition, each check, and the asserts of
-// each task.  A last case, "result", fails whenever the run does.
+// each task.  A last case, "result", fails whenever the run does.  A run that cannot start, as with a
+// broken script, has no report.
 func (r *Report) WriteJUnit(w io.Writer) error {
 	suite := junitSuite{Name: r.title(), Timestamp: r.Started.Format(junitTime)}
 	for _, c := range r.SLO {

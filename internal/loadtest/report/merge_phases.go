@@ -114,7 +114,8 @@ func (m *merger) noteOnOffset(r *Report) string {
 		"the target had the full load only from %.1f s to %.1f s", offset, m.sum.Load.From, m.sum.Load.To)
 }
 
-// takePhasesOf adds the intervals up to the phases of another run.
+// takePhasesOf adds the intervals up to the phases of another run.  A merged report therefore lacks this
+// generator's stragglers.
 func (r *Report) takePhasesOf(other *Report) error {
 	if len(other.Intervals) == 0 {
 		return nil

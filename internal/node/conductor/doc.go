@@ -30,7 +30,8 @@
 //   - A stock server cannot refuse a deposed leader. So the log names a member before it gets a
 //     request, and a new leader prefers the members that the log does not name. If it has to take a
 //     named one, it waits for orphaned requests to finish before the resync, and again if a batch
-//     shows that calls take longer than that wait.
+//     shows that calls take longer than that wait. A method that raises Pyro's CommunicationError
+//     looks like an orphan too, because its server closes the connection without a reply.
 //
 // An object of the Python package that has tables commits deltas in place of its state.  Standbys follow
 // them, a rollback drops those that are not committed, and a snapshot is copied from a member in the

@@ -10,7 +10,7 @@ import (
 )
 
 // maxProbedBytes bounds the states that [probe] varies.  A percall class always has the state of a
-// new instance, which is small.
+// new instance, which is small.  Servers that are added later are not probed.
 const maxProbedBytes = 4 << 10
 
 // probe returns an error if a member forgets its state between calls, or if two members are the

@@ -50,7 +50,8 @@ func (e *episode) isOver(now time.Time) bool {
 }
 
 // crashes finds the services whose servers keep dying.  A process that dies sends no statistics, so
-// the evidence is what the nodes see of it.
+// the evidence is what the nodes see of it.  They miss the crash of a stock server that is back on its
+// port before the next health check.
 type crashes struct {
 	episodes map[string]*episode         // keyed by service
 	revision uint64                      // the registry's history has been read up to this revision

@@ -62,7 +62,8 @@ func (c *checker) checkUnready(v *fsm.View, g *fsm.Group) {
 	}
 }
 
-// checkExpired finds the groups that have ended because their servers died.
+// checkExpired finds the groups that have ended because their servers died.  A server that has lost the
+// permission "register" looks dead too, once its lease has expired.
 func (c *checker) checkExpired(v *fsm.View) {
 	for g := range v.ExpiredGroups(time.Now().UnixNano()) {
 		// checkReplicated covers replicated objects.

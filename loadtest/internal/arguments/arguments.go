@@ -5,7 +5,8 @@
 //	{{random:N}}   a uniformly distributed integer from 0 to N-1
 //	{{line:FILE}}  the next line of FILE that is not blank; after the last one, the first
 //
-// Inside a JSON string a line is escaped, so that it arrives unchanged.
+// Inside a JSON string a line is escaped, so that it arrives unchanged.  All trials of a capacity search
+// share the counter.
 package arguments
 
 import (

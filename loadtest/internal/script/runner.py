@@ -144,6 +144,7 @@ def classify(error: BaseException, expected: tuple[type[BaseException], ...]) ->
 
 def close_if_unread(result: Any) -> bool:
     """Close a remote stream from which no item was requested, and return whether the result was one."""
+    # This misses a stream that the task has discarded, wrapped as in map(), or opened with a stock proxy.
     # This asks the class, since a proxy would ask its server for an attribute.
     is_unread: bool = hasattr(type(result), "_is_unread") and result._is_unread is True
     if is_unread:

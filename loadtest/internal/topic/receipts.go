@@ -37,6 +37,7 @@ type receipts struct {
 	err         error // first reason why the record is incomplete
 }
 
+// receipt is kept for each event of the run, and takes 17 bytes of the generator's memory.
 type receipt struct {
 	id       ledger.ID
 	received bool

@@ -12,7 +12,7 @@ from ._connection import Connection
 from ._evidence import Evidence
 from ._member import TRANSPORT_ERRORS, Member
 
-_TURN = 0.01  # seconds for which each of several open attempts is read
+_TURN = 0.01  # seconds for which each of several open attempts is read, so a hedge_after below 20 ms gains little
 _TRUST_NOTICE = 1.0  # seconds for which a drain notice shows that its server lives; it sends five in that time
 # Seconds after a drain notice for which a server does not count as silent. A method that holds the GIL interrupts the
 # notices. The client does not know the server's drain timeout, so this is the default of pc.serve.

@@ -170,20 +170,23 @@ class Cluster:
             name: The name of the object in the cluster, or a PYRO URI.
             cls: The class of the object, or a Protocol with its methods. Type checkers then check the calls, and
                 values arrive as its hints say. Its `read_only` and `idempotent` marks count only at
-                stock Pyro5 servers. By default calls are unchecked, and values are plain data.
+                stock Pyro5 servers. By default calls are unchecked, and values are plain data. A type checker takes
+                the result of an `async` method for a coroutine, so declare it with a plain `def` in a Protocol.
             timeout: Seconds for each call, retries included. `math.inf` means no limit. The default is the connection's
                 timeout.
             serializer: The name of a serializer of Pyro5, such as `"msgpack"`. The default is Pyro5's setting, which is
                 `"serpent"` unless you change it. Without `cls`, serpent keeps tuples and sets, and delivers a
                 `datetime` as a string and an enum as its value. msgpack turns tuples and sets into lists, keeps a naive
                 `datetime`, and refuses an aware one and an enum. Both deliver a `Decimal` or a `UUID` as a string.
+                serpent delivers an empty set as `()`, and an `io.BytesIO` as a tuple, so send its `getvalue()`.
             handshake: A value for the server's handshake validator. By default the proxy sends none of its own.
             max_crashes: A call raises `OutcomeUnknown` once this many members have died while they had its request.
                 The default, None, means no limit. See `docs/guide/failures.md#limit-the-damage-of-a-bad-request`.
             retry_on: An exception class, or a tuple of them. If a read-only or idempotent method raises one, the call
                 goes to another member. It asks at most five members. By default no exception is retried.
             hedge_after: Seconds after which a read-only call also goes to a second member. The first result wins. By
-                default a call that is only slow gets no hedge.
+                default a call that is only slow gets no hedge. Hedges have a budget, so give an object's quick and
+                slow methods separate proxies. A value below 20 ms gains little.
             silence_timeout: Seconds for which a member may answer neither calls nor probes. New calls then avoid it,
                 and calls that may be retried also go elsewhere. Set it above the longest time for which a method holds
                 the GIL. By default this takes about a second.

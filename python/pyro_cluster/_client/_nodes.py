@@ -39,6 +39,11 @@ class Nodes:
     Configured addresses stay and are preferred, since a client behind NAT may reach no others. There, an
     advertised address may even lead to another cluster. So it is used only after the node at that address has
     listed a known node id.
+
+    Each group notices a silent node by itself, so a client may wait for that node once for each service.
+
+    A forked child follows the nodes only from its first call on. If all may be replaced before that, configure a DNS
+    name for them, or call ``cluster.revision()`` when the child starts, as in gunicorn's ``post_worker_init``.
     """
 
     _lock = PerProcess(lambda _: threading.RLock())  # orders changes of the groups; never held across an await

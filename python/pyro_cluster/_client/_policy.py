@@ -62,6 +62,7 @@ class Balanced(Policy):
         leader = self._leader
         if leader and time.monotonic() < self._follows_until:
             # Concurrent calls stay spread, or a leader that hangs would hold up all of them.
+            # A probe cannot prevent that: one that is quick enough also fails at a leader that is merely busy.
             is_idle = leader.is_healthy and not leader.calls
             if is_idle and leader in members:
                 return leader

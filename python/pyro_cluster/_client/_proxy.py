@@ -418,7 +418,8 @@ def by_key[R](proxy: R, key: str) -> R:
     Keys follow the member's id, so give each server a stable one with `serve(..., member=...)`.
 
     Args:
-        proxy: A proxy or a stub for the name of a group. The result does not share its `with` blocks.
+        proxy: A proxy or a stub for the name of a group. The result does not share its `with` blocks, and ignores the
+            connection's `zone`.
         key: What the calls have in common, such as the name of a user.
 
     Returns:

@@ -3,6 +3,9 @@
 A block keeps its connection even if the server leaves the group. Its calls take turns, so a call that waits for another
 must be made outside the block. In ``with proxy as bound``, only ``bound`` carries the session into other threads
 and tasks.
+
+If a host name comes to lead to another server, the probes reach that one. A call that waits at the dead server then
+ends only at its timeout, or when TCP closes the connection.
 """
 
 from __future__ import annotations

@@ -6,6 +6,9 @@ Pyro's rules travels by those rules, and only another value gets its wire form.
 A result is refused for the lack of a hint only if the caller has this package. Other callers get Pyro's conversions.
 The server cannot tell a string from a wire form, so a ``Decimal`` arrives as a string if the server's hint does not
 name it, and the proxy has no class.
+
+A hint that names a class is checked as under ``@pc.typed``, except that None, a number or a bool passes for any
+built-in scalar in it.
 """
 
 from __future__ import annotations

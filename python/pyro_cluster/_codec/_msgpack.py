@@ -1,6 +1,8 @@
 """Pyro5's msgpack, which carries a naive datetime as the instant that it is in the sender's time zone.
 
 Peers with this package add the UTC offset of each such instant in an annotation, so that the datetime stays the same.
+
+Python on Windows cannot send a naive datetime before 1970 this way.
 """
 
 from __future__ import annotations

@@ -5,6 +5,8 @@ library writes the others, because it can tell tuples from lists.
 
 A message goes by serpent instead if it has an enum, another subclass or instance, an integer above 64 bits, a key other
 than str, int or bool, or about 32 levels of nesting. So do exceptions, events, routed calls and calls in active mode.
+Under ``@pc.typed``, the large integer is the only such value. A replicated object also gets its one-way calls, and the
+first request of each connection, by serpent.
 """
 
 from __future__ import annotations

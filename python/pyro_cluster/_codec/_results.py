@@ -1,4 +1,8 @@
-"""The result of a typed member, which may be awaited, or be a stream of items."""
+"""The result of a typed member, which may be awaited, or be a stream of items.
+
+A result may have another class than its hint, such as 1 for a ``bool``. A caller with the hints converts it, and any
+other caller gets the original value, except within a model.
+"""
 
 from __future__ import annotations
 

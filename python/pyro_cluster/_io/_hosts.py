@@ -1,4 +1,7 @@
-"""Refuses what is not safe while uWSGI or multiprocessing is still loading the program."""
+"""Refuses what is not safe while uWSGI or multiprocessing is still loading the program.
+
+If uWSGI logs that its support for threads is disabled, it also needs ``--enable-threads``.
+"""
 
 from __future__ import annotations
 

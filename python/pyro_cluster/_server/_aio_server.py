@@ -30,7 +30,8 @@ class Server:
     joins. Leaving it shuts the server down gracefully, also when its task is cancelled. A server can be entered only
     once, and installs no signal handler. `docs/guide/serving.md` is the guide.
 
-    It takes the arguments of `serve`, which explains them. Interceptors return plain context managers here too.
+    It takes the arguments of `serve`, which explains them. Interceptors return plain context managers here too. Pyro5's
+    `current_context` works in the methods, but not in the tasks that they start.
 
     Args:
         cluster: An asyncio or a blocking connection, or the address of the nodes. By default the server finds the nodes

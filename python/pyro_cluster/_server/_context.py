@@ -106,7 +106,7 @@ class CallInfo:
 
         Args:
             topic: The name of a durable topic, which must exist already.
-            data: The message. Encoded, it may have 1 MiB.
+            data: The message. It is encoded at once, so later changes have no effect. Encoded, it may have 1 MiB.
             id: A unique id of at most 255 bytes. The topic ignores an event whose id it has seen. By default the event
                 has none of your own.
             key: A text of at most 255 bytes that says what the event is about. By default the event has none.

@@ -2,6 +2,7 @@
 
 The kernel holds them (TCP_CORK), and not this process. The leader takes the oldest unanswered request for the one that
 runs, so the replies must get out when a later call hangs, even with the GIL. Linux sends them after about 200 ms.
+No caller waits longer because of this, since the leader answers only after the whole batch anyway.
 """
 
 from __future__ import annotations

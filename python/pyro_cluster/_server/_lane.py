@@ -17,7 +17,8 @@ from ._connection import Connection
 class Lane(Connection):
     """Has a whole request to read, and keeps the reply for the multiplexer. It never touches the socket.
 
-    Each call gets a new lane, so that nothing of an earlier call with the same number can reach it.
+    Each call gets a new lane, so that nothing of an earlier call with the same number can reach it. A method sees its
+    lane as ``current_context.client``, and must not use or close the socket, which other calls share.
     """
 
     is_lane = True

@@ -60,6 +60,7 @@ class GroupMember:
     """Only the join names the member by its id. The other calls name it by its URI, which the nodes accept too.
 
     A successor may have taken the id, and a report or a leave by id would then apply to the successor.
+    Asking whether the id is free and joining are two requests, so a successor that joins between them is replaced.
     """
 
     client: Client

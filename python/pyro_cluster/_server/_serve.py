@@ -427,6 +427,8 @@ class Server:
         handler that interrupts another `close`, or with a warning if the shutdown is stuck 30 seconds later. In one of
         the server's own methods it returns at once, so that the method can end. It does nothing in a forked child, or
         if the server was not started.
+
+        Closing takes at least 0.6 seconds, so close many servers concurrently.
         """
         if self._shutdown is not None:
             self._shutdown.request(wait=_SERVING.get(None) is not self)

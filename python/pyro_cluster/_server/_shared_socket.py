@@ -1,4 +1,7 @@
-"""The socket of a multiplexed connection, which one thread reads while others write."""
+"""The socket of a multiplexed connection, which one thread reads while others write.
+
+It stays an SSLSocket under TLS, because the guard reads the client's certificate from it.
+"""
 
 from __future__ import annotations
 

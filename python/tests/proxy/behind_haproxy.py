@@ -1,5 +1,9 @@
 """Checks what docs/operate/deploy.md#behind-a-proxy promises, with HAProxy and dnsmasq. "make test-proxy" runs it.
 
+With --profile wan, a repeatable call left a killed server at once, or after 1 s in an active/standby pair. It left a
+frozen server after 1 s in a group, 2 to 4 s through the router or in a pair, 5 s in a replicated object, and 11 s in a
+session.
+
 The name of this file does not begin with test_, so pytest collects it only if it is named.
 """
 

@@ -1,4 +1,4 @@
-"""A typed service with a method for each kind of hint in docs/guide/types.md. It runs unchanged with 0.4 and later.
+"""A typed service with a method for each kind of hint in docs/reference/values.md. It runs with 0.4 and later.
 
 As a program, ``serve`` serves it until standard input ends, and ``call NAME`` prints how the values arrive.
 """

@@ -16,7 +16,7 @@ ROUND_TRIPS = 0.02  # seconds for connecting, and for asking the members
 
 
 def margin(call):
-    """Return the part of its timeout that a call cannot use, as failover/DESIGN.md states it."""
+    """Return the part of its timeout that a call cannot use, by the rule of _admission.py."""
     return min(call.timeout / 10, 0.5) + ROUND_TRIPS
 
 

@@ -1,6 +1,7 @@
 # Alert rules for Prometheus (rule_files).  The scrape job of the nodes has to be called pyro-cluster, see prometheus.yaml; the alerts about
 # object groups work with any job.  Every threshold that is a matter of taste says what it is about.
 # Several clusters in one Prometheus must differ in a target label: pyro_cluster, namespace or cluster.  alerts_test.yaml tests each rule.
+# The dashboard needs the same set of these labels on all clusters.
 groups:
   - name: pyro-cluster-nodes
     rules:

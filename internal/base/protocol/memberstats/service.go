@@ -145,7 +145,8 @@ func (s service) hung() string {
 	return ""
 }
 
-// isUnusuallyLong tells a hang from long jobs and long polls, for calls that have no deadline.
+// isUnusuallyLong tells a hang from long jobs and long polls, for calls that have no deadline.  Stock
+// clients never send one, so their service counts as hung only if its earlier calls were much quicker.
 func (s service) isUnusuallyLong(seconds float64) bool {
 	before := s.past.total
 	if before.calls < minCalls || seconds < max(maxSilent, hungFactor*before.seconds/before.calls) {

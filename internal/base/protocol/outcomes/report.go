@@ -64,6 +64,9 @@ func callerTally(caller string, count float64) (t Tally) {
 
 // Failures are the failed calls that a caller has yet to report about one group.  The zero value is
 // ready, and safe for concurrent use.
+//
+// Reports travel on member lookups.  So the nodes never hear of the failures of a stock client, of calls
+// to a "PYRO:" URI, or of a client that exits within a few seconds.
 type Failures struct {
 	mu       sync.Mutex // guards what follows
 	pending  report

@@ -12,7 +12,8 @@ import (
 //
 // Go's resolver goes on to the next search domain if DNS fails for one, and in the end reports that the bare name
 // does not exist.  A strict resolver reports the failure.  It must not be the first to try, or one broken search
-// domain would keep the names in all later ones from resolving.
+// domain would keep the names in all later ones from resolving.  Even a strict resolver goes on after REFUSED, and
+// reports only the answer for the bare name.
 func confirmingDenial[T any](operation func(*net.Resolver) (T, error)) (T, error) {
 	lenient := net.DefaultResolver
 	result, err := operation(lenient)

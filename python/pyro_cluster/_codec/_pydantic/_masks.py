@@ -2,6 +2,8 @@
 
 A dump in the mode for JSON would also change durations, bytes and keys. So it is laid over the usual dump, and replaces
 only what the application has changed.
+
+The call fails if pydantic cannot dump such a model as JSON. Bytes that are not valid text need ``ser_json_bytes``.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""Builds the shapes of the hints that pydantic validates. The resolver of ``_shapes`` builds their parts."""
+"""Builds the shapes of the hints that pydantic validates. The resolver of ``_shapes`` builds their parts.
+
+pydantic gets a whole hint if any part of it has no shape, and then converts all parts by its lax rules.
+"""
 
 from __future__ import annotations
 

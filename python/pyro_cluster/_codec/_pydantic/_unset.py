@@ -8,7 +8,7 @@ sender's word, though, and a list that was changed in place is unset too. So the
     from a varying factory    the field's constraints      the sender's value
     anything else             all that a set field must    what the validators make of it
 
-In each case, the field counts as unset afterwards.
+In each case, the field counts as unset afterwards. HTTP callers cannot mark a field that they send as unset.
 """
 
 from __future__ import annotations

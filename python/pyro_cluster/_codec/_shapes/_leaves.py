@@ -1,4 +1,7 @@
-"""The shapes of values that have no parts."""
+"""The shapes of values that have no parts.
+
+The UTC offset of a time arrives in whole minutes.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Markers: defaults that describe a parameter or a field, as in ``amount: int = Field(gt=0)``."""
+"""Markers: defaults that describe a parameter or a field, as in ``amount: int = Field(gt=0)``.
+
+The alias of a marker has no effect, because arguments and fields travel under their names.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Finds the state changed after a read, be it by that call or by a thread."""
+"""Finds the state changed after a read, be it by that call or by a thread.
+
+If a write comes first, it commits what a thread has changed outside of tables.
+"""
 
 from __future__ import annotations
 

@@ -2,6 +2,8 @@
 
 A table loads an entry anew in each call, and a rollback loads the whole object anew. A record that the application has
 kept elsewhere is then only a copy, and a change to it would be acknowledged and lost.
+
+Of a table, the check covers whole entries, and not their parts.
 """
 
 from __future__ import annotations

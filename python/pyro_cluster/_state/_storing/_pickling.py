@@ -1,4 +1,7 @@
-"""Pickles with the objects in them, also of graphs that are deeper than the recursion limit."""
+"""Pickles with the objects in them, also of graphs that are deeper than the recursion limit.
+
+Such a graph needs a much slower pickler, so long chains of records should refer to each other by key.
+"""
 
 from __future__ import annotations
 

@@ -72,6 +72,7 @@ def _matching(value: object, form: Form) -> Form:
 
 @functools.cache
 def _names_of(cls: type) -> set[str]:
+    """Return the names of a class and its bases. That misses an application's ABC with which it is only registered."""
     abstract = (getattr(collections.abc, name) for name in collections.abc.__all__ if name != "ByteString")
     bases = [*cls.__mro__, *(each for each in abstract if issubclass(cls, each))]
     names = {UNKNOWN, *(base.__qualname__ for base in bases)}

@@ -2,6 +2,8 @@
 
 Pickle hashes a record that is part of a cycle before it has restored its fields. If the hashed fields have defaults,
 all such records are equal at that moment, and a set keeps only one of them.
+
+Subclasses of ``dict`` that the application defines are not checked.
 """
 
 from __future__ import annotations

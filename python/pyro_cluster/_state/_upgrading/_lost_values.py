@@ -1,4 +1,7 @@
-"""Finds a value that a call has stored, and that ``__setstate__`` forgets or resets."""
+"""Finds a value that a call has stored, and that ``__setstate__`` forgets or resets.
+
+A reset is not noticed in a ``__setstate__`` that examines other values too.
+"""
 
 from __future__ import annotations
 

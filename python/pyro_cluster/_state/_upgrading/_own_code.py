@@ -1,4 +1,9 @@
-"""Finds the application's code that the loading hooks of a class use, and sums it up in checksums."""
+"""Finds the application's code that the loading hooks of a class use, and sums it up in checksums.
+
+The checksums miss global constants, functions that are found in a dict or a list, methods of objects whose class the
+code does not name, and the order of statements. A hook that calls a handwritten ``__init__`` changes with each edit of
+that constructor.
+"""
 
 from __future__ import annotations
 

@@ -6,6 +6,8 @@ upgrade has three steps:
 1. Read how each record is stored, without its class, and check that today's class takes that form whole.
 2. Load the records.
 3. Check that none has lost a value, give them the defaults of new fields, and check the values of changed hints.
+
+Renaming a class also renames its ``__private`` attributes, which then need a migration like any renamed field.
 """
 
 from __future__ import annotations
