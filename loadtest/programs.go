@@ -66,7 +66,7 @@ func (c *Config) parseSpawn(needsTestServers bool) error {
 	for part := range strings.SplitSeq(c.Spawn, ",") {
 		name, value, _ := strings.Cut(strings.TrimSpace(part), "=")
 		var err error
-		if slices.Contains(spawnKeyNames, name) {
+		if c.isSpawnKey(name) {
 			err = keys.set(name, value)
 			if name != "nodes" {
 				ofTestServers = append(ofTestServers, name)
@@ -96,6 +96,14 @@ func (c *Config) parseSpawn(needsTestServers bool) error {
 	return nil
 }
 
+func (c *Config) isSpawnKey(name string) bool {
+	hasCommand := slices.ContainsFunc(c.Commands, func(text string) bool {
+		program, _, _ := strings.Cut(text, "=")
+		return strings.TrimSpace(program) == name
+	})
+	return slices.Contains(spawnCounts, name) || slices.Contains(spawnOptions, name) && !hasCommand
+}
+
 // programName matches the names that are safe as a fault's target and in the name of a log file.
 var programName = regexp.MustCompile(`^[\pL\d_][\pL\d_.-]{0,99}$`)
 
@@ -122,7 +130,7 @@ func (c *Config) addProgram(name, count string) error {
 
 func isReserved(name string) bool {
 	_, isNode := numbered(name, prefixNode)
-	return isNode || fault.IsWord(name) || name == targetPrimary || name == fault.Any || slices.Contains(spawnKeyNames, name)
+	return isNode || fault.IsWord(name) || name == targetPrimary || name == fault.Any || slices.Contains(spawnCounts, name)
 }
 
 // describePrograms gives the programs their commands and URLs.
@@ -139,7 +147,7 @@ func (c *Config) describePrograms() error {
 	for _, p := range c.programs {
 		if p.command == "" {
 			errs = append(errs, fmt.Errorf(`--spawn has "%s=%d", which is neither one of its keys (%s) nor a program: add --command '%s=COMMAND'`,
-				p.name, p.copies, strings.Join(spawnKeyNames, ", "), p.name))
+				p.name, p.copies, strings.Join(slices.Concat(spawnCounts, spawnOptions), ", "), p.name))
 		}
 		errs = append(errs, p.checkReady())
 	}

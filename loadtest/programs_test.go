@@ -66,6 +66,20 @@ func TestProgramsAreAccepted(t *testing.T) {
 	}
 }
 
+func TestProgramNamedLikeAnOptionOfTestServers(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"library", "mode", "state"} {
+		s := Defaults()
+		s.Call, s.Spawn, s.Commands = "PYRONAME:"+name+" total", "nodes=3,"+name+"=2", []string{name + "=serve"}
+		s.Fault = []string{"kill:" + name + "@1s"}
+		if c, err := s.Config(asText); err != nil {
+			t.Errorf("%s: %v", name, err)
+		} else if got, want := c.describeSpawn(), "nodes: 3, "+name+": 2"; got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
 func TestPausedCopyIsNotReady(t *testing.T) {
 	t.Parallel()
 	w := &testbed{paused: map[string]bool{"bank1": true}, readyTimeout: readyTimeout}

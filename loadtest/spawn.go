@@ -48,8 +48,11 @@ type spawnKeys struct {
 	state                                                 int64
 }
 
-// spawnKeyNames are the keys of --spawn.  Any other name is that of a program.
-var spawnKeyNames = []string{"nodes", "replicas", "python", "replicated", "replicated-python", "mode", "library", "state"}
+// These are the keys of --spawn.  Any other name is that of a program.  So is the name of an option, if --command has it.
+var (
+	spawnCounts  = []string{"nodes", "replicas", "python", "replicated", "replicated-python"}
+	spawnOptions = []string{"mode", "library", "state"}
+)
 
 func newSpawnKeys() *spawnKeys {
 	return &spawnKeys{nodes: 3, replicas: -1, python: -1, replicated: -1, replicatedPython: -1}
