@@ -22,6 +22,9 @@ func TestREADMEExamples(t *testing.T) {
 	found := 0
 	for _, path := range filesEndingIn(t, ".md") {
 		page := readPage(t, path)
+		if marks, blocks := strings.Count(page, "<!-- examples/"), copiedExample.FindAllString(page, -1); marks != len(blocks) {
+			t.Errorf("%s has a mark for an example that is not directly above a block with a language", path)
+		}
 		want := copiedExample.ReplaceAllStringFunc(page, func(block string) string {
 			found++
 			m := copiedExample.FindStringSubmatch(block)
@@ -44,8 +47,10 @@ func TestREADMEExamples(t *testing.T) {
 // TestExcerpts checks that a block below "<!-- excerpt of FILE -->" has only lines of that file.
 func TestExcerpts(t *testing.T) {
 	t.Parallel()
+	found := 0
 	for _, path := range filesEndingIn(t, ".md") {
 		for _, m := range excerpt.FindAllStringSubmatch(readPage(t, path), -1) {
+			found++
 			file, block := m[1], m[2]
 			if block == "" {
 				t.Errorf("%s has no block of code below the mark for %s", path, file)
@@ -53,6 +58,9 @@ func TestExcerpts(t *testing.T) {
 				t.Errorf("%s shows lines that %s does not have at that place:\n%s", path, file, strings.Join(part, "\n"))
 			}
 		}
+	}
+	if found == 0 {
+		t.Error("no page shows an excerpt")
 	}
 }
 
