@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/namerules"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/serveenv"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/replicate"
@@ -46,7 +47,7 @@ state.  Each later sidecar overwrites its own server's state with the object's. 
 server seems to have data of its own, which means that its state is larger than the state that the object was created with.  --overwrite turns
 this check off.
 
-With --state, the sidecar needs the permission lock:NAME.members. It also waits for its server's running calls at shutdown.  To change the object later, use "pyro-cluster replicate".
+With --state, the sidecar also waits for its server's running calls at shutdown.  To change the object later, use "pyro-cluster replicate".
 
 /readyz returns 200 while the nodes can reach the server and, with --state, the server is in sync.  Otherwise it returns 503 with the reason, which is also logged.`,
 		Example: `  pyro-cluster sidecar greeter PYRO:greeter@10.0.0.7:7000 --http-port 8080
@@ -123,7 +124,7 @@ func (f *sidecarFlags) run(cmd *cobra.Command, e *env.Env, c *naming.Client, nam
 	if len(f.state) == 2 {
 		// The group needs another name than the object.  Otherwise clients would call the server
 		// directly until the object exists.
-		s.Group = name + ".members"
+		s.Group = name + namerules.SidecarGroupSuffix
 		d := conductor.Definition{Get: f.state[0], Set: f.state[1], Mode: conductor.ModePrimary, Group: s.Group}
 		s.Object = replicate.Member(e, cmd, c, name, d, uri)
 		s.Get, s.Overwrite, s.DrainTimeout = d.Get, f.overwrite, f.drainTimeout

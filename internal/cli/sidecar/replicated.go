@@ -40,7 +40,7 @@ func (s *Sidecar) joinObject(ctx context.Context, meta core.Metadata) error {
 			defer cancel()
 			lock.Unlock(ctx) // if this fails, the lock's lease expires
 		}()
-	case !errors.Is(err, python.PermissionError):
+	case !errors.Is(err, python.PermissionError): // nodes of 0.10 deny the lock to those who may only register
 		return err
 	}
 	if slices.Contains(meta.Methods, s.Get) { // Ensure reports a missing method

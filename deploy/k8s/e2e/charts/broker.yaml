@@ -5,7 +5,7 @@ acl:
   - {who: prometheus, may: lookup}
   - {who: bank, may: "register:bank"}
   - {who: group, may: "register:group"}
-  - {who: stock, may: ["register:stock*", "lookup:stock*", "lock:stock.members"]}
+  - {who: stock, may: ["register:stock*", "lookup:stock*"]}
   - {who: shop, may: ["lookup:bank", "call:bank.*"]}
 podLabels: {pyro-cluster/story: "yes"}
 networkPolicy: {from: [{namespaceSelector: {}}]} # the test makes further namespaces
