@@ -52,7 +52,7 @@ type CallOutcome uint8
 // The outcomes of calls.
 const (
 	CallOK          CallOutcome = iota // answered with a result, or oneway and sent
-	CallException                      // answered with an exception, or with a result that could not be read
+	CallException                      // answered with an exception, which may be the ACL's denial, or with a result that could not be read
 	CallNotExecuted                    // the method surely did not run: nothing was sent, or the server says so
 	CallUnknown                        // sent, and no answer came: the method may have run
 )

@@ -68,6 +68,9 @@ func (c *Config) parseSpawn(needsTestServers bool) error {
 		var err error
 		if c.isSpawnKey(name) {
 			err = keys.set(name, value)
+			if err != nil && slices.Contains(spawnOptions, name) {
+				err = fmt.Errorf("%w; if %s is your program, add --command '%[2]s=COMMAND'", err, name)
+			}
 			if name != "nodes" {
 				ofTestServers = append(ofTestServers, name)
 			}
@@ -96,12 +99,16 @@ func (c *Config) parseSpawn(needsTestServers bool) error {
 	return nil
 }
 
+// isSpawnKey reports whether a name in --spawn is one of that flag's own keys, and not a program.
 func (c *Config) isSpawnKey(name string) bool {
+	if slices.Contains(spawnCounts, name) {
+		return true
+	}
 	hasCommand := slices.ContainsFunc(c.Commands, func(text string) bool {
 		program, _, _ := strings.Cut(text, "=")
 		return strings.TrimSpace(program) == name
 	})
-	return slices.Contains(spawnCounts, name) || slices.Contains(spawnOptions, name) && !hasCommand
+	return slices.Contains(spawnOptions, name) && !hasCommand
 }
 
 // programName matches the names that are safe as a fault's target and in the name of a log file.

@@ -20,6 +20,7 @@ func TestProgramsAreRefused(t *testing.T) {
 	faulting := func(text string) func(*Settings) { return func(s *Settings) { s.Fault = []string{text} } }
 	for want, change := range map[string]func(*Settings){
 		"add --command 'worker=COMMAND'":   spawning("bank=3,worker=2"),
+		"add --command 'library=COMMAND'":  spawning("bank=3,library=2"),
 		"--spawn has no program bank":      spawning("nodes=3"),
 		"add --spawn":                      spawning(""),
 		"1 to 64 copies":                   spawning("bank=0"),

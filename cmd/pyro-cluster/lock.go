@@ -35,7 +35,7 @@ func newLock(e *env.Env) *cobra.Command {
 		Short: "Run a command while holding a distributed lock",
 		Long: `lock acquires the lock NAME, runs COMMAND, and releases the lock when the command exits.  It exits with the command's exit code.
 If a signal interrupts the wait for the lock, the exit code is the usual one for that signal, such as 130 for Ctrl-C.
-If the lock is still held by another after --wait, the exit code is 5.
+If another process still holds the lock after --wait, the exit code is 5.
 
 Signals are forwarded to the command.  Processes that the command leaves behind are stopped before the lock is released.
 

@@ -169,7 +169,8 @@ func planRecovery(dirs []string) (*recovery, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.Chosen, r.BadSegments, r.Suspended = best.Dir, best.BadSegments, backup.SuspendedObjects(best.View)
+	r.Chosen, r.BadSegments = best.Dir, best.BadSegments
+	r.Suspended = backup.SuspendedObjects(best.View)
 	for _, id := range best.Voters {
 		if !slices.ContainsFunc(all, func(s *cluster.Stopped) bool { return s.Node == id }) {
 			r.Missing = append(r.Missing, id)

@@ -40,7 +40,7 @@ func Command(e *env.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "replicate NAME [URI...]",
 		Short: "Manage replicated objects, or combine stock Pyro5 servers into one",
-		Long: `The subcommands inspect, export and remove replicated objects, whether they are served by pc.serve or by stock Pyro5 servers.  See
+		Long: `replicate inspects, exports and removes replicated objects, whether they are served by pc.serve or by stock Pyro5 servers.  See
 docs/operate/maintenance.md#replicated-objects.  list and status also show replicated Go objects, with their builds.
 
 With a NAME, replicate combines several servers of the same class into one object, which clients call as PYRONAME:NAME.  The object is

@@ -217,8 +217,9 @@ func newResume(e *env.Env) *cobra.Command {
 
 After you restore or recover a cluster, its replicated Python objects are suspended, and do not run calls.  An interrupted
 "replicate end" can also leave an object suspended.
+
 The command returns when a member is in sync, or after --timeout if the members are still loading the state.  If no server runs, the
-command fails, but the object stays resumed, and uses the first server that starts.
+command may fail, but the object stays resumed, and uses the first server that starts.
 
 If the backup does not contain the state, the object takes the state from a server that has kept running.  If all its pc.serve servers are newly
 started, you need --allow-empty.`,

@@ -178,7 +178,7 @@ class Cluster:
                 `"serpent"` unless you change it. Without `cls`, serpent keeps tuples and sets, and delivers a
                 `datetime` as a string and an enum as its value. msgpack turns tuples and sets into lists, keeps a naive
                 `datetime`, and refuses an aware one and an enum. Both deliver a `Decimal` or a `UUID` as a string.
-                serpent delivers an empty set as `()`, and an `io.BytesIO` as a tuple, so send its `getvalue()`.
+                In arguments, serpent turns an empty set into `()`, and an `io.BytesIO` into a tuple.
             handshake: A value for the server's handshake validator. By default the proxy sends none of its own.
             max_crashes: A call raises `OutcomeUnknown` once this many members have died while they had its request.
                 The default, None, means no limit. See `docs/guide/failures.md#limit-the-damage-of-a-bad-request`.
