@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -30,6 +29,7 @@ var guards = []guard{
 	{"node-cert", []string{"server"}, "other nodes need no certificate"},
 	{"acl-file", []string{"server"}, "this node installs no ACL"},
 	{"audit-log", []string{"server"}, "there is no audit log"},
+	{"backup-dir", []string{"server"}, "no backups are saved"},
 	{"gateway-key-file", []string{"server", "gateway"}, "the gateway needs no key"},
 	{"may", []string{"agent host"}, "agents may do all that their signers allow"},
 }
@@ -51,21 +51,24 @@ func guardsOf(cmd *cobra.Command) []guard {
 	return own
 }
 
-// checkGuards refuses a guard whose value is empty, as that of an unset shell variable is.  --tls-ca is
-// the exception: it only concerns outgoing connections, and an empty flag is how to override its variable.
+// checkGuards refuses a guard whose variable is misspelt, or whose value is empty, as that of an unset shell variable is.
+// Only --tls-ca may be empty: it concerns outgoing connections, and an empty flag is how to override its variable.
 func checkGuards(machine env.Machine, cmd *cobra.Command) error {
 	for _, g := range guardsOf(cmd) {
 		if cause := emptySetting(machine, cmd, g.flag); cause != "" && g.flag != "tls-ca" {
 			return env.UsageError(errors.New(cause), "give it a value, or remove it if you intend that "+g.ifOff)
 		}
+		if cause := misspeltVariable(machine, cmd, g.flag); cause != "" {
+			return env.UsageError(errors.New(cause), "rename the variable, or unset it if you intend that "+g.ifOff)
+		}
 	}
 	return nil
 }
 
-// warnOfDisabledGuards names each guard that is off although the user seems to have set it.
+// warnOfDisabledGuards names each guard that is off because its value is empty.
 func warnOfDisabledGuards(machine env.Machine, cmd *cobra.Command, log *slog.Logger) {
 	for _, g := range guardsOf(cmd) {
-		if cause := cmp.Or(emptySetting(machine, cmd, g.flag), misspeltVariable(machine, cmd, g.flag)); cause != "" {
+		if cause := emptySetting(machine, cmd, g.flag); cause != "" {
 			log.Warn(g.ifOff + ", because " + cause)
 		}
 	}
@@ -103,9 +106,6 @@ func misspeltVariable(machine env.Machine, cmd *cobra.Command, flag string) stri
 	return ""
 }
 
-// maxTypos is the distance up to which an unknown variable counts as a misspelling.
-const maxTypos = 2
-
 // isMeantFor reports whether a variable that does not set a flag of cmd looks as if it should.
 func isMeantFor(cmd *cobra.Command, flag, name string) bool {
 	words := strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
@@ -118,6 +118,7 @@ func isMeantFor(cmd *cobra.Command, flag, name string) bool {
 		return false
 	}
 	lacksSuffix := name+"_FILE" == withoutCommand
-	hasTypo := min(spelling.Distance(name, env.Variable(cmd, flag)), spelling.Distance(name, withoutCommand)) <= maxTypos
+	maxTypos := min(2, len(words)/3) // A short name is close to many others.
+	hasTypo := min(spelling.Distance(env.Variable(cmd, flag), name), spelling.Distance(withoutCommand, name)) <= maxTypos
 	return lacksSuffix || hasTypo || strings.Contains(name, "_"+words)
 }

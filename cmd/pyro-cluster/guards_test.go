@@ -9,27 +9,33 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 )
 
-func TestWarningsOfDisabledGuards(t *testing.T) {
+func TestGuardsThatAreOffByMistake(t *testing.T) {
 	t.Parallel()
-	type row struct{ line, variable, want string }
-	rows := []row{
-		{"server", "", ""},
-		{"server --tls-ca=", "", "servers are called without TLS, because --tls-ca is empty"},
-		{"server --secret-file s", "PCLUSTER_SECRET_FILE=", ""},
-		{"server", "PCLUSTER_SECRETS_FILE=s", "reads PCLUSTER_SECRET_FILE, and not PCLUSTER_SECRETS_FILE"},
-		{"server", "PCLUSTER_SECRET=s", "reads PCLUSTER_SECRET_FILE"},
-		{"server", "PCLUSTER_SERVER_ACL_FILE=r", "reads PCLUSTER_ACL_FILE"},
-		{"server", "PCLUSTER_TLS=required", ""},
-		{"server", "PCLUSTER_AGENT_HOST_TLS_CLIENT_CA=ca", ""},
-		{"gateway", "PCLUSTER_GATEWAY_KEY_FILE=k", "reads PCLUSTER_GATEWAY_GATEWAY_KEY_FILE"},
-		{"gateway", "PCLUSTER_GATEWAY_KEYFILE=k", "reads PCLUSTER_GATEWAY_GATEWAY_KEY_FILE"},
-		{"gateway", "PCLUSTER_GATEWAY_KEY=k", "reads PCLUSTER_GATEWAY_GATEWAY_KEY_FILE"},
-		{"gateway", "PCLUSTER_GATEWAY_GATEWAY_KEY_FILE=k", ""},
-		{"agent host", "PCLUSTER_TLS_CLIENT_CA=ca", "reads PCLUSTER_AGENT_HOST_TLS_CLIENT_CA"},
-		{"ns list --secret-file s", "PCLUSTER_TLS_CA=", "the secret is sent without TLS"},
-		{"ns list", "PCLUSTER_TLS_CA=", ""},
-	}
-	for _, r := range rows {
+	for _, r := range []struct{ line, variable, refusal, warning string }{
+		{line: "server"},
+		{line: "server --tls-ca=", warning: "servers are called without TLS, because --tls-ca is empty"},
+		{line: "server --secret-file s", variable: "PCLUSTER_SECRET_FILE="},
+		{line: "server", variable: "PCLUSTER_SECRETS_FILE=s", refusal: "reads PCLUSTER_SECRET_FILE, and not PCLUSTER_SECRETS_FILE"},
+		{line: "server", variable: "PCLUSTER_SECRET=s", refusal: "reads PCLUSTER_SECRET_FILE"},
+		{line: "server --secret-file s", variable: "PCLUSTER_SECRET=s"},
+		{line: "server", variable: "PCLUSTER_SERVER_ACL_FILE=r", refusal: "reads PCLUSTER_ACL_FILE"},
+		{line: "server", variable: "PCLUSTER_ACL=r", refusal: "reads PCLUSTER_ACL_FILE"},
+		{line: "server", variable: "PCLUSTER_BACKUPDIR=saved", refusal: "reads PCLUSTER_BACKUP_DIR"},
+		{line: "server", variable: "PCLUSTER_TLS=required"},
+		{line: "server", variable: "PCLUSTER_NODE=n1"},
+		{line: "server", variable: "PCLUSTER_AGENT_HOST_TLS_CLIENT_CA=ca"},
+		{line: "server", variable: "PCLUSTER_SERVICE_HOST=10.0.0.1"}, // Kubernetes sets it for a Service "pcluster".
+		{line: "gateway", variable: "PCLUSTER_GATEWAY_KEY_FILE=k", refusal: "reads PCLUSTER_GATEWAY_GATEWAY_KEY_FILE"},
+		{line: "gateway", variable: "PCLUSTER_GATEWAY_KEYFILE=k", refusal: "reads PCLUSTER_GATEWAY_GATEWAY_KEY_FILE"},
+		{line: "gateway", variable: "PCLUSTER_GATEWAY_KEY=k", refusal: "reads PCLUSTER_GATEWAY_GATEWAY_KEY_FILE"},
+		{line: "gateway", variable: "PCLUSTER_GATEWAY_GATEWAY_KEY_FILE=k"},
+		{line: "agent host", variable: "PCLUSTER_TLS_CLIENT_CA=ca", refusal: "reads PCLUSTER_AGENT_HOST_TLS_CLIENT_CA"},
+		{line: "agent host", variable: "PCLUSTER_TAG=latest"}, // It differs from PCLUSTER_MAY in two letters.
+		{line: "ns list --secret-file s", variable: "PCLUSTER_TLSCA=ca", refusal: "reads PCLUSTER_TLS_CA"},
+		{line: "ns list --secret-file s", variable: "PCLUSTER_TSL_CA=ca", refusal: "reads PCLUSTER_TLS_CA"},
+		{line: "ns list --secret-file s", variable: "PCLUSTER_TLS_CA=", warning: "the secret is sent without TLS"},
+		{line: "ns list", variable: "PCLUSTER_TLS_CA="},
+	} {
 		name, value, _ := strings.Cut(r.variable, "=")
 		e := &env.Env{Machine: env.Machine{Variables: map[string]string{name: value}}}
 		cmd, args, err := newRoot(e).Find(strings.Fields(r.line))
@@ -42,13 +48,15 @@ func TestWarningsOfDisabledGuards(t *testing.T) {
 		if err := (settingsLoader{e}).load(cmd); err != nil {
 			t.Fatal(err)
 		}
+		var refusal string
 		if err := checkGuards(e.Machine, cmd); err != nil {
-			t.Errorf("%s %s: %v", r.variable, r.line, err)
+			refusal = err.Error()
 		}
 		var log strings.Builder
 		warnOfDisabledGuards(e.Machine, cmd, slog.New(slog.NewTextHandler(&log, nil)))
-		if got := log.String(); !strings.Contains(got, r.want) || (r.want == "" && got != "") {
-			t.Errorf("%s %s: got %q, want %q", r.variable, r.line, got, r.want)
+		matches := func(got, want string) bool { return strings.Contains(got, want) && (got == "") == (want == "") }
+		if !matches(refusal, r.refusal) || !matches(log.String(), r.warning) {
+			t.Errorf("%s %s: got the refusal %q and the warning %q, want %q and %q", r.variable, r.line, refusal, log.String(), r.refusal, r.warning)
 		}
 	}
 }

@@ -20,7 +20,7 @@ func TestUnusedFlags(t *testing.T) {
 		"--no-gateway --no-router --max-crashes 2": "--max-crashes has no effect",
 		"--http-port 0 --gateway-timeout 5s":       "--gateway-timeout has no effect, because --http-port 0",
 		"--backup-every 1h":                        "--backup-every has no effect",
-		"--backup-dir= --backup-keep 5":            "--backup-keep has no effect",
+		"--backup-keep 5":                          "--backup-keep has no effect",
 		"--backup-dir saved --backup-keep 5":       "",
 	} {
 		f := &serverFlags{secure: new(env.Security), profile: "lan", logLevel: "warn", logFormat: "text"}

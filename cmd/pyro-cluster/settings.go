@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/builds"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/serveenv"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/spelling"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/yamlfile"
@@ -289,7 +290,8 @@ func variables(cmd *cobra.Command) []string {
 	if cmd.HasParent() {
 		cmd.LocalNonPersistentFlags().VisitAll(add)
 	} else {
-		names = append(names, env.NewContractVariable)
+		// Programs of users read these.
+		names = append(names, env.NewContractVariable, env.VariablePrefix+"PROGRAM", fenceVariable, builds.AcceptLoss, builds.AcceptReplay)
 		names = append(names, serveenv.Names()...)
 		cmd.PersistentFlags().VisitAll(add)
 	}

@@ -122,7 +122,8 @@ func TestBadSettings(t *testing.T) {
 			t.Errorf("%s, file %q, %v: exit %d, want %d\n got %s\nwant %s", c.args, c.file, c.vars, r.code, c.code, got, c.want)
 		}
 	}
-	r := cliIn(t, env.Machine{Variables: map[string]string{"PCLUSTER_N": "x", "PCLUSTER_DATADIR": "x", "PCLUSTER_XYZZY": "", "PCLUSTER_SERVE_ACL": "1", "PCLUSTER_NEW_CONTRACT": "1"}}, "", "config", "show", "version")
+	r := cliIn(t, env.Machine{Variables: map[string]string{"PCLUSTER_N": "x", "PCLUSTER_DATADIR": "x", "PCLUSTER_XYZZY": "", "PCLUSTER_SERVE_ACL": "1", "PCLUSTER_NEW_CONTRACT": "1",
+		"PCLUSTER_PROGRAM": "x", "PCLUSTER_ACCEPT_LOSS": "x"}}, "", "config", "show", "version")
 	if want := "PCLUSTER_DATADIR sets nothing: did you mean \"DATA_DIR\"?\nPCLUSTER_N sets nothing: did you mean \"NS\"?\n" +
 		"PCLUSTER_XYZZY sets nothing: there is no such flag\n"; r.stderr != want {
 		t.Errorf("unknown variables: got %q, want %q", r.stderr, want)

@@ -32,7 +32,7 @@ type Flags struct {
 
 // Add adds the flags to a command.
 func (f *Flags) Add(flags *pflag.FlagSet) {
-	flags.StringVar(&f.expose, "gateway-expose", gateway.DefaultExpose, "expose objects over HTTP if the start of their name matches this regular `expression` (default "+gateway.DefaultExpose+", which matches names such as http.bank).  '' exposes all names")
+	flags.StringVar(&f.expose, "gateway-expose", gateway.DefaultExpose, "expose objects over HTTP if the start of their name matches this regular `expression` (default "+gateway.DefaultExpose+", which matches names such as http.bank).  '.*' exposes all names")
 	flags.Lookup("gateway-expose").DefValue = "" // the help would double its backslash
 	flags.StringVar(&f.keyFile, "gateway-key-file", "", "`file` with one key per line; HTTP clients must send one of these keys")
 	flags.StringSliceVar(&f.origins, "gateway-cors", nil, "origins whose web pages may call objects (CORS), as `https://host,...`; '*' allows all origins")
@@ -43,7 +43,7 @@ func (f *Flags) Add(flags *pflag.FlagSet) {
 func (f *Flags) Options() (gateway.Options, error) {
 	opts := gateway.Options{Expose: f.expose, Origins: f.origins, Timeout: f.timeout, Logger: f.Log}
 	if f.expose == "" {
-		opts.Expose = ".*"
+		return opts, env.UsageError(errors.New("--gateway-expose is empty"), "give a regular expression, or '.*' to expose all names")
 	}
 	if f.timeout <= 0 {
 		return opts, env.UsageError(fmt.Errorf("--gateway-timeout is %v", f.timeout), "give a time above zero, such as 1m")

@@ -37,7 +37,7 @@ func TestFlags(t *testing.T) {
 			t.Errorf("key %q: got %v, want %v", key, got, want)
 		}
 	}
-	if opts, err := parse(t, "--gateway-expose", ""); err != nil || opts.Expose != ".*" || opts.CheckKey != nil {
+	if opts, err := parse(t, "--gateway-expose", ".*"); err != nil || opts.Expose != ".*" || opts.CheckKey != nil {
 		t.Errorf("all names: got %+v, %v", opts, err)
 	}
 }
@@ -45,7 +45,7 @@ func TestFlags(t *testing.T) {
 func TestWrongFlags(t *testing.T) {
 	t.Parallel()
 	for _, args := range [][]string{
-		{"--gateway-expose", "("}, {"--gateway-cors", "bank.example"}, {"--gateway-timeout", "0s"},
+		{"--gateway-expose", "("}, {"--gateway-expose", ""}, {"--gateway-cors", "bank.example"}, {"--gateway-timeout", "0s"},
 		{"--gateway-key-file", filepath.Join(t.TempDir(), "none")},
 	} {
 		_, err := parse(t, args...)

@@ -31,7 +31,7 @@ type nodes struct {
 
 func startNodes(t *testing.T, mTLS bool, flags ...string) *nodes {
 	// With a quicker profile, a busy machine causes elections, after which calls may run again.
-	n := &nodes{Program: e2e.Program(t), Dir: t.TempDir(), Profile: "wan", Flags: []string{"--gateway-expose", ""}}
+	n := &nodes{Program: e2e.Program(t), Dir: t.TempDir(), Profile: "wan", Flags: []string{"--gateway-expose", ".*"}}
 	n.Flags = append(n.Flags, flags...)
 	if mTLS {
 		n.requireCertificates(t)

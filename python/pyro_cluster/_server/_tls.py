@@ -12,7 +12,7 @@ import Pyro5.socketutil
 
 from .._settings._config import Config
 from .._settings._credentials import Reloading
-from .._settings._mistakes import TLS_CA, mistake_in
+from .._settings._mistakes import check_lack_of_tls
 
 log = logging.getLogger("pyro_cluster.serve")
 
@@ -53,8 +53,8 @@ def choose_tls(
             "pass tls=, or set PCLUSTER_TLS_CERT, _KEY and _CA",
             name,
         )
-    elif mistake := mistake_in(TLS_CA):
-        log.warning("%s: this server listens in plain text: %s", name, mistake)
+    else:
+        check_lack_of_tls(f"the server of {name} listens in plain text")
     return lambda: None
 
 

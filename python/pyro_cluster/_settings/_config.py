@@ -15,10 +15,9 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from .._io._runtime import log
 from ._credentials import SYSTEM_CA, Reloading, TLSFiles, read_secret, trim
 from ._duration import parse_duration
-from ._mistakes import TLS_CA, mistake_in
+from ._mistakes import check_lack_of_tls
 
 DEFAULT_PORT = 9090
 
@@ -100,8 +99,8 @@ def load(
     # Report bad files now, and not as a failure of the first call.
     has_secret = bool(config.secret())
     has_tls = config.client_tls() is not None
-    if has_secret and not has_tls and (mistake := mistake_in(TLS_CA)):
-        log.warning("the secret travels in plain text: %s", mistake)
+    if has_secret and not has_tls:
+        check_lack_of_tls("the secret travels in plain text")
     return config
 
 

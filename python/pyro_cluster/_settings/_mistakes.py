@@ -1,10 +1,11 @@
-"""Finds the variable that was probably meant to switch a guard on."""
+"""Refuses the variable that was probably meant to switch TLS on."""
 
 from __future__ import annotations
 
 import difflib
 import os
 
+from .._io._runtime import log
 from ._credentials import trim
 
 TLS_CA = "PCLUSTER_TLS_CA"
@@ -22,11 +23,15 @@ def _resembles(name: str, variable: str) -> bool:
     return matcher.quick_ratio() >= _MIN_SIMILARITY and matcher.ratio() >= _MIN_SIMILARITY
 
 
-def mistake_in(variable: str) -> str | None:
-    """Say what is wrong if a variable is empty, or is set only under a similar name."""
-    if variable in os.environ:
-        return None if trim(os.environ[variable]) else f"{variable} is empty"
-    for name in sorted(os.environ):
-        if _resembles(name, variable):
-            return f"{name} sets nothing: did you mean {variable}?"
-    return None
+def check_lack_of_tls(effect: str) -> None:
+    """Raise ValueError if TLS is off because the variable of the CA is misspelt, and warn if that is empty.
+
+    An empty value is how one overrides the variable.
+    """
+    if TLS_CA in os.environ:
+        if not trim(os.environ[TLS_CA]):
+            log.warning("%s: %s is empty", effect, TLS_CA)
+        return
+    for name, value in sorted(os.environ.items()):
+        if value and _resembles(name, TLS_CA):
+            raise ValueError(f"{name} sets nothing: did you mean {TLS_CA}? Unset it if you intend that {effect}")

@@ -213,7 +213,7 @@ class Fleet:
             "lease": Command(f"pyro-cluster ns register leased PYRO:leased@{self.host}:1 --lease 10s", routed),
             "elect": Command("pyro-cluster elect chief -- cat", routed),
             "top": Command("on-terminal top --objects", routed),
-            "gateway": Command(f"pyro-cluster gateway --listen {self.host}:{GATEWAY} --gateway-expose ''", direct),
+            "gateway": Command(f"pyro-cluster gateway --listen {self.host}:{GATEWAY} --gateway-expose '.*'", direct),
             "agent-host": Command(agents, server),
             "keeper": Command(f"pyro-cluster keeper replies --host {self.host} --port {KEEPER}", keeper),
         }
@@ -221,7 +221,7 @@ class Fleet:
     def node(self, name: str, port: int) -> Command:
         peers = ",".join(f"{self.host}:{peer + RAFT}" for peer in NODES.values())
         line = f"pyro-cluster server --name {name} --data-dir {name} --host {self.host} --port {port} --udp-port 0"
-        line += f" --expect 3 --join {peers} --gateway-expose ''"
+        line += f" --expect 3 --join {peers} --gateway-expose '.*'"
         if Change.PEER_TLS in self.done:
             line += f" --node-cert pki/{name}.pem --node-key pki/{name}.key --node-ca pki/ca.pem"
             if Change.PEER_TLS_REQUIRED not in self.done:

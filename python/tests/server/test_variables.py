@@ -127,7 +127,6 @@ def test_a_bad_value_names_its_variable(server, monkeypatch, name, value):
         ("SERVE_ACL", "true", "the program passes acl=False"),
         ("SERVE_GUARD", "true", "PCLUSTER_SERVE_GUARD sets nothing"),
         ("TLS_CA", "", "PCLUSTER_TLS_CA is empty"),
-        ("TLS_CA_FILE", "ca.pem", "did you mean PCLUSTER_TLS_CA?"),
         ("SERVE_ACL", "false", None),
         ("SERVE_HTTP_PORT", "", None),
         ("ACL_FILE", "rules.yaml", None),  # The nodes read these three.
@@ -142,7 +141,19 @@ def test_a_guard_that_is_off_by_mistake_gets_a_warning(server, monkeypatch, capl
     assert [warning in message for message in warnings] == ([True] if warning else [])
 
 
-def test_a_client_warns_before_it_sends_its_secret_in_plain_text(shared_cluster, monkeypatch, caplog):
+def test_a_misspelt_ca_does_not_leave_a_server_in_plain_text(server, monkeypatch):
+    monkeypatch.setenv("PCLUSTER_TLS_CA_FILE", "ca.pem")
+    with pytest.raises(ValueError, match="did you mean PCLUSTER_TLS_CA"), server("plain"):
+        pass
+
+
+def test_a_misspelt_ca_does_not_send_a_secret_in_plain_text(shared_cluster, monkeypatch):
     monkeypatch.setenv("PCLUSTER_TSL_CA", "ca.pem")
+    with pytest.raises(ValueError, match="did you mean PCLUSTER_TLS_CA"):
+        pc.connect(shared_cluster.address, secret="made up")
+
+
+def test_a_client_with_an_empty_ca_warns_before_it_sends_its_secret(shared_cluster, monkeypatch, caplog):
+    monkeypatch.setenv("PCLUSTER_TLS_CA", "")
     with pc.connect(shared_cluster.address, secret="made up", lazy=True):
-        assert "did you mean PCLUSTER_TLS_CA?" in caplog.text
+        assert "plain text: PCLUSTER_TLS_CA is empty" in caplog.text
