@@ -212,6 +212,41 @@ def test_the_advice_also_works_within_a_model(service, kind):
     assert service.argument(read, data, False).refunds[0].cents == 2500
 
 
+IGNORE = {"extra": "ignore"}
+VIEWS = {
+    "dataclass": dataclass(refund(__pydantic_config__=IGNORE)),
+    "attrs": attrs.define(refund(__pydantic_config__=IGNORE)),
+    "struct": refund(msgspec.Struct, __pydantic_config__=IGNORE),
+    "model": refund(BaseModel, model_config=IGNORE),
+    "pydantic dataclass": pydantic.dataclasses.dataclass(refund(__pydantic_config__=IGNORE)),
+}
+
+
+@pytest.mark.parametrize("kind", VIEWS)
+def test_a_class_that_ignores_extra_fields_is_never_taken_for_renamed(service, cluster, kind):
+    view = VIEWS[kind]
+    setting = "model_config" if kind == "model" else "__pydantic_config__"
+    refusal = pytest.raises(pc.InvalidArgument, service.argument, RENAMED[kind][0], {"amount": 1}, False)
+    assert f'`{setting} = {{"extra": "ignore"}}`' in str(refusal.value)
+
+    assert service.argument(view, Old(2500), client_hint=Old) == view()
+    assert service.result(Old, Old(2500), client_hint=view) == view()
+    batch = create_model("Batch", refund=(view, ...), __config__={"arbitrary_types_allowed": True})
+    assert service.argument(batch, {"refund": {"amount": 1}}, False).refund == view()
+    with cluster.subscribe("refunds", type=view) as events:
+        cluster.broadcast("refunds", Old(2500), type=Old)
+        assert events.get(TIMEOUT).data == view()
+
+
+def test_a_field_that_a_model_refuses_is_not_logged_as_dropped(service, caplog):
+    closed = create_model("Closed", cents=(int, ...), __config__={"extra": "forbid"})
+    data = {"cents": 1, "note": ""}
+    pytest.raises(pc.InvalidArgument, service.argument, closed, data, False).match("Extra inputs")
+    assert "dropped" not in caplog.text
+    assert service.result(dict, data, client_hint=closed) == closed(cents=1)
+    assert "dropped" in caplog.text
+
+
 def reading_first(change):
     """Return models in which each kind of early code gets the data of a refund, with the way to their refund."""
     before = pydantic.model_validator(mode="before")(classmethod(lambda cls, data: change(data)))

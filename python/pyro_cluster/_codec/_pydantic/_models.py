@@ -31,6 +31,8 @@ class Model(Record):
     def __init__(self, cls: Any, hint: Any) -> None:
         super().__init__(cls)
         self._hint = hint
+        if is_model_class(cls):
+            self.config_name = "model_config"
         self._has_type_arguments = get_origin(hint) is not None
         """Whether the hint may have serializers of which the class does not know."""
         self._config = config = config_of(cls)

@@ -206,13 +206,15 @@ class Preparation:
 
     def _compare_versions(self, record: Record, data: dict[Any, Any]) -> None:
         """Note what looks like a rename. An alias or a validator may still read the old name."""
-        if rename := record.compare_versions(data, self._reading):
+        is_closed = record.extra == "forbid"
+        dropped = self._added_fields(record, data) if is_closed and isinstance(record, Model) else set()
+        refuses_unknown = is_closed and not all(record.knows(key) or key in dropped for key in data)
+        if rename := record.compare_versions(data, self._reading, refuses_unknown):
             unknown, absent = rename
             suspect = self.suspects.setdefault(record.cls, Suspect(record))
             suspect.unknown.update(unknown)
             suspect.absent.update(absent)
-            if isinstance(record, Model) and record.forbids_extra_fields:
-                suspect.withheld.update(self._added_fields(record, data).intersection(unknown))
+            suspect.withheld.update(dropped.intersection(unknown))
 
     def _added_fields(self, model: Model, data: dict[str, Any]) -> set[str]:
         """Return the fields that only the sender's version of a model has, and that must not be refused as extra."""

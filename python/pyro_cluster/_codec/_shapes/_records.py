@@ -94,6 +94,8 @@ class Record(Shape):
     tag: tuple[str, object] | None = None
     """The key and the value that tell it from others in a union."""
     hook_name = "__post_init__"
+    config_name = "__pydantic_config__"
+    """The attribute of the class that has pydantic's settings. It is a plain dict, so it needs no pydantic."""
     keeps_extra_fields = False
     always_sends_all_fields = True
     is_unknown_to_pydantic = False
@@ -108,6 +110,11 @@ class Record(Shape):
     @property
     def children(self) -> Sequence[Shape]:
         return [field.shape for field in self.fields]
+
+    @functools.cached_property
+    def extra(self) -> str | None:
+        """The class's own setting for unknown fields: "allow", "forbid" or "ignore"."""
+        return getattr(self.cls, self.config_name, {}).get("extra")
 
     @functools.cached_property
     def by_key(self) -> dict[str, Field]:
@@ -297,18 +304,24 @@ class Record(Shape):
             unknown, absent = rename
             raise self.refusal_of_rename(unknown, absent)
 
-    def compare_versions(self, data: dict[Any, Any], reading: Reading) -> tuple[list[Any], list[Field]] | None:
+    def compare_versions(
+        self, data: dict[Any, Any], reading: Reading, refuses_unknown: bool = False
+    ) -> tuple[list[Any], list[Field]] | None:
         """Return the unknown keys and the absent fields, if there are both, as after a rename.
 
         Otherwise warn once of a field that only one end knows, since a record that is read and written back loses it.
+        ``refuses_unknown`` says that an unknown key will be an error, so that nothing is lost.
         """
         if reading.is_trial:
             return None
-        unknown = [] if self.keeps_extra_fields else [key for key in data if not self.knows(key)]
+        expects_unknown = self.keeps_extra_fields or self.extra == "ignore"
+        unknown = [] if expects_unknown else [key for key in data if not self.knows(key)]
         absent = [field for field in self.absent_fields(data) if self.always_sends_all_fields and not field.is_required]
         expected = [field for field in absent if field.is_always_written]
         if unknown and expected and SHOWN_RESULT not in reading.notes.annotations:  # HTTP callers omit what they like.
             return unknown, expected
+        if unknown and refuses_unknown:
+            return None
         if unknown:
             self._warn_once("", f"with the field {unknown[0]!r:.80}, which this process does not know and has dropped")
         for field in absent:
@@ -324,8 +337,9 @@ class Record(Shape):
         old, new = max(pairs, key=lambda pair: difflib.SequenceMatcher(None, pair[0], pair[1].key).ratio())
         return Renamed(
             f"this {self.cls.__name__} has the unknown field `{old}` and lacks `{new.key}`, as after a rename. "
-            f"If it is one, {self._advice_for_rename(old, new)}. If not, declare `{old}` as an optional field too, "
-            "or stop sending it: see docs/guide/types.md#renaming-a-field"
+            f"If it is one, {self._advice_for_rename(old, new)}. If the class is meant to read only some fields, "
+            f'give it the line `{self.config_name} = {{"extra": "ignore"}}`: '
+            "see docs/guide/types.md#renaming-a-field"
         )
 
     def _advice_for_rename(self, old: str, new: Field) -> str:
