@@ -60,6 +60,11 @@ def has_masks(value: object) -> bool:
     return any(is_model_class(type(item)) or hasattr(type(item), "get_secret_value") for item in _walk(value))
 
 
+def has_bytes(value: object) -> bool:
+    """Report whether a value is or contains bytes."""
+    return any(isinstance(part, BYTES) for item in _walk([value]) for part in _contents(item) or ())
+
+
 def exceptions_in(value: object) -> Iterator[BaseException]:
     """Yield the exceptions that a serializer would write with a value."""
     return (item for item in _walk(value, always=BaseException) if isinstance(item, BaseException))

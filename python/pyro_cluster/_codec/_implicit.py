@@ -20,12 +20,13 @@ from typing import Any
 
 from .._errors import InvalidArgument
 from . import _packed, _serpent
-from ._foreign import has_masks
+from ._foreign import has_bytes, has_masks
 from ._hints import Hint
 from ._notes import Notes
 from ._packed import SCALARS_AND_BYTES, Packed
 from ._places import ANYTHING, NO_HINT, UNHINTED, Place, builtin_shape
 from ._shapes._containers import ARRAYS
+from ._shapes._plain import BYTES
 from ._shapes._shape import Mismatch, Role, Shape
 from ._typing import OPT_OUT
 from ._unchanged import Sender, WouldChange, advice, has_converter, plain_kinds
@@ -89,10 +90,12 @@ class BuiltinHint(Hint):
         return None if kinds is None else _packed.pack_part(value, kinds)
 
     def dump(self, value: object, serializer_id: int, role: Role = Role.EVENT, subject: str = "") -> Any:
-        if type(value) in SCALARS_AND_BYTES or (role is Role.RESULT and isinstance(value, Iterator)):
+        if role is Role.RESULT and isinstance(value, Iterator):
             return value
         if self._reader is not Reader.PACKAGE:
             return self._for_other_reader(value, serializer_id)
+        if type(value) in SCALARS_AND_BYTES:
+            return value
         may_pack = role is Role.RESULT and serializer_id == SERPENT
         if may_pack and (packed := self._pack(value)):
             return packed
@@ -112,9 +115,12 @@ class BuiltinHint(Hint):
 
     def _for_other_reader(self, value: Any, serializer_id: int) -> Any:
         """Leave a result to Pyro's conversions, unless the package's clients would get it converted by its hint."""
-        if plain_kinds(value, ANYTHING, serializer_id) is not None:
+        is_for_http = self._reader is Reader.HTTP
+        kinds = plain_kinds(value, ANYTHING, serializer_id)
+        if kinds is not None and (not is_for_http or kinds.isdisjoint(BYTES)):
             return value
-        if self._reader is Reader.HTTP and has_masks(value):  # Pyro would write what is masked or excluded.
+        # Pyro's JSON fails for bytes, and would write what is masked or excluded.
+        if is_for_http and (has_bytes(value) or has_masks(value)):
             return Hint(Any, self._name, for_http=True).dump(value, serializer_id, Role.RESULT)
         if self._place.shapes and not self._place.has_only_any:
             with contextlib.suppress(WouldChange):

@@ -7,6 +7,7 @@ the other values, since they arrive as they were sent whatever the hint says.
 from __future__ import annotations
 
 import collections
+import base64
 import contextlib
 import functools
 import json
@@ -22,6 +23,7 @@ from typing import Any, get_args, get_origin
 from Pyro5.core import URI
 
 from . import _pydantic
+from ._annotations import SHOWN_RESULT
 from ._notes import Notes
 from ._serpent import restore_bytes
 from ._shapes._containers import ARRAYS, Entries, Items, Row
@@ -120,6 +122,7 @@ class Place:
         self.sequences = [each for each in self.shapes if isinstance(each, Items | Row)]
         self.dicts = [each for each in self.shapes if isinstance(each, Entries | TypedDict)]
         self._wire = {kind for each in self.shapes for kind in each.wire}
+        self._takes_text = any({str, object} & {*each.wire} for each in self.shapes if not is_leaf_of(each, *BYTES))
 
     @functools.cached_property
     def item(self) -> Place:
@@ -198,8 +201,7 @@ class Place:
         """Undo what a serializer has done to a value of the hinted type, and return other data as it is."""
         kind = type(data)
         if kind is str:
-            is_number = notes.has_texts and float in self._wire and self._wire.isdisjoint((str, object))
-            return float(data) if is_number and spells_a_float(data) else data
+            return self._restore_text(data, notes) if notes.has_texts else data
         if self.takes_any or not (kind is dict or kind in ARRAYS):
             return data
         looks_within = (
@@ -213,6 +215,17 @@ class Place:
             with contextlib.suppress(TypeError):  # An item of a set has become unhashable.
                 data = kind([self.item_at(at).restore(item, notes) for at, item in enumerate(data)])
         return self._as_hinted_sequence(data, notes)
+
+    def _restore_text(self, text: str, notes: Notes) -> Any:
+        """Return the float or the bytes that a text stands for, if the hint wants one and no text."""
+        if self._takes_text:
+            return text
+        if float in self._wire and spells_a_float(text):
+            return float(text)
+        if self.takes_bytes and SHOWN_RESULT in notes.annotations:  # This is how HTTP callers get bytes.
+            with contextlib.suppress(ValueError):
+                return base64.b64decode(text, validate=True)
+        return text
 
     def _restore_dict(self, data: dict[Any, Any], notes: Notes, looks_within: bool) -> Any:
         if not self.dicts:

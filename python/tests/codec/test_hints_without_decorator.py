@@ -325,6 +325,27 @@ def test_the_gateway_gets_no_secret_of_an_unhinted_model(serve, get):
     assert "hunter2" not in str(get(name, "bare"))
 
 
+def test_the_gateway_gets_bytes_in_base64(serve, get):
+    class Files:
+        def one(self) -> bytes:
+            return b"ab"
+
+        def named(self) -> dict[str, bytes]:
+            return {"a": b"ab"}
+
+        def take(self, data: bytes, name: str | bytes):
+            return repr([data, name])
+
+        def unhinted(self):
+            return [{"size": Decimal(2), "data": bytearray(b"ab")}]
+
+    name = serve(Files())
+    assert get(name, "one") == (200, "YWI=")
+    assert get(name, "take?$args=[%22YWI=%22,%22YWI=%22]") == (200, "[b'ab', 'YWI=']")
+    assert get(name, "named") == (200, {"a": "YWI="})
+    assert get(name, "unhinted") == (200, [{"size": "2", "data": "YWI="}])
+
+
 def test_the_result_of_a_one_way_call_undoes_nothing():
     with pc.testing.LocalReplica(Till()) as replica:
         till = replica.proxy()
