@@ -145,10 +145,8 @@ func prepareNamed(t reflect.Type, items map[string]any, depth int) (changed map[
 		return nil
 	}
 	if t.Kind() == reflect.Map {
-		for name, item := range items {
-			if err := visit(name, t.Elem(), item); err != nil {
-				return nil, err
-			}
+		if err := eachNamed(items, func(name string, item any) error { return visit(name, t.Elem(), item) }); err != nil {
+			return nil, err
 		}
 		return changed, nil
 	}

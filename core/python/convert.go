@@ -602,6 +602,9 @@ func bytesOf(value any) ([]byte, bool) {
 
 func convertMap(dst reflect.Value, value any, depth int) error {
 	m := reflect.MakeMap(dst.Type())
+	_, hasOrder := value.(Dict)
+	keysMayMerge := !hasOrder && dst.Type().Key() != reflect.TypeFor[string]()
+	var converted []convertedItem
 	err := eachItem(value, func(key, v any) error {
 		k := reflect.New(dst.Type().Key()).Elem()
 		e := reflect.New(dst.Type().Elem()).Elem()
@@ -615,15 +618,31 @@ func convertMap(dst reflect.Value, value any, depth int) error {
 			return convertAt(keyPath(key), err)
 		}
 		m.SetMapIndex(k, e)
+		if keysMayMerge {
+			converted = append(converted, convertedItem{key.(string), k, e})
+		}
 		return nil
 	})
 	if errors.Is(err, errNoDict) {
 		return Mismatch(dst, value)
 	}
-	if err == nil {
-		dst.Set(m)
+	if err != nil {
+		return err
 	}
-	return err
+	if m.Len() < len(converted) { // Two texts have become one key.  The greater one wins, so that all replicas agree.
+		slices.SortFunc(converted, func(a, b convertedItem) int { return strings.Compare(a.name, b.name) })
+		for _, item := range converted {
+			m.SetMapIndex(item.key, item.element)
+		}
+	}
+	dst.Set(m)
+	return nil
+}
+
+// convertedItem is an item of a dict whose keys are text.
+type convertedItem struct {
+	name         string
+	key, element reflect.Value
 }
 
 // convertDict stores a map, or an object's attributes, as a Dict sorted by key.
@@ -731,7 +750,7 @@ func fieldForWriting(v reflect.Value, index []int) (reflect.Value, error) {
 
 var errNoDict = errors.New("no dict")
 
-// eachItem calls f for each item of a dict, and stops at the first error.
+// eachItem calls f for the items of a dict.  It returns the first error, or for a map that of the smallest key.
 func eachItem(value any, f func(key, v any) error) error {
 	var m map[string]any
 	switch v := value.(type) {
@@ -749,12 +768,22 @@ func eachItem(value any, f func(key, v any) error) error {
 	default:
 		return errNoDict
 	}
-	for k, v := range m {
-		if err := f(k, v); err != nil {
-			return err
+	return eachNamed(m, func(name string, v any) error { return f(name, v) })
+}
+
+// eachNamed calls f for the items of a map in any order, and returns the error of the smallest key that fails.
+// Replicas compare their errors, so those must not depend on the order of a map.
+func eachNamed(m map[string]any, f func(name string, v any) error) (failure error) {
+	var failed string
+	for name, v := range m {
+		if failure != nil && name > failed {
+			continue
+		}
+		if err := f(name, v); err != nil {
+			failed, failure = name, err
 		}
 	}
-	return nil
+	return failure
 }
 
 // keyPath formats a key for the path in an error: .name, or [key] if it is not a plain name.
