@@ -315,17 +315,26 @@ func (ls *layouts) fits(l *layout, stored []byte) bool {
 	return trial.read(l, reflect.New(l.Type).Elem()) && len(trial.losses) == 0
 }
 
-// clearOmittable zeroes the fields that json.Marshal leaves out when they are zero.  They are not new, so they must
-// not get their initial values.
+// clearOmittable empties the fields that json.Marshal leaves out when they are empty.  They are not new, so they must
+// not get their initial values.  A map that is not nil stays so, because the methods write to it.  It reports whether
+// there is such a map.
 //
 // Stored data: programs wrote such snapshots before Snapshot became optional.
-func (l *layout) clearOmittable(v reflect.Value) {
+func (l *layout) clearOmittable(v reflect.Value) (hasMap bool) {
 	for _, m := range l.members {
+		field, isOmittable := fieldOf(v, m.index), m.hasOption("omitempty") || m.hasOption("omitzero")
 		leavesNoTrace := m.isEmbeddedPointer && len(m.layout.elem.members) > 0
-		if leavesNoTrace || m.hasOption("omitempty") || m.hasOption("omitzero") {
-			fieldOf(v, m.index).SetZero()
+		switch {
+		case isOmittable && field.Kind() == reflect.Map && !field.IsNil():
+			field.Set(reflect.MakeMap(field.Type()))
+			hasMap = true
+		case leavesNoTrace && !field.IsNil() && m.layout.elem.clearOmittable(field.Elem()):
+			hasMap = true
+		case leavesNoTrace, isOmittable:
+			field.SetZero()
 		}
 	}
+	return hasMap
 }
 
 // findPromoted returns the field that json.Marshal writes under a key, and the struct that has it.  It allocates the

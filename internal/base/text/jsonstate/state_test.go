@@ -541,3 +541,23 @@ func TestOwnMarshalerMayWriteTheTagOfARawMessage(t *testing.T) {
 		t.Errorf("got %v with the losses %q", restored, losses)
 	}
 }
+
+func TestOmittedMapStaysWritable(t *testing.T) {
+	t.Parallel()
+	type Holds struct {
+		Sold   int
+		ByName map[string]int `json:",omitempty"`
+	}
+	type object struct {
+		*Holds
+		Inner      Holds
+		Open, None map[string]int `json:",omitempty"`
+	}
+	filled := func() map[string]int { return map[string]int{"deleted": 1} }
+	got := object{Holds: &Holds{9, filled()}, Inner: Holds{9, filled()}, Open: filled()}
+	restore(t, mustNew(t, &got), []byte(`{"Sold":1,"Inner":{"Sold":2}}`))
+	empty := map[string]int{}
+	if want := (object{Holds: &Holds{1, empty}, Inner: Holds{2, empty}, Open: empty}); !reflect.DeepEqual(got, want) {
+		t.Errorf("got %#v with %#v, want %#v", got, got.Holds, want)
+	}
+}
