@@ -109,7 +109,8 @@ const (
 // loggers.  A restore leaves them alone in the structs that the object has from its start.  They become
 // zero in slices, in values that a restore creates, and inside a type with its own marshaler.  So in
 // slices, in maps and behind pointers that begin as nil, all but locks need that tag.  A restore does
-// not rebuild an index in such a field.
+// not rebuild an index in such a field.  So Serve fails if one can point to a struct that is saved in
+// a slice or behind a pointer, unless it begins with such structs of its own, as default settings do.
 //
 // Any other field that would be left out, such as an unexported one, makes Serve fail at once, and so
 // does a big.Float.  Give such a type a wrapper with MarshalJSON and UnmarshalJSON, or write Snapshot

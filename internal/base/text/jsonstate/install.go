@@ -1,7 +1,6 @@
 package jsonstate
 
 import (
-	"fmt"
 	"reflect"
 	"slices"
 	"sync"
@@ -70,55 +69,4 @@ func (l *layout) carryOver(old, loaded reflect.Value) {
 // isLock reports whether t is a mutex.  Nobody would unlock the copy of one that is locked.
 func isLock(t reflect.Type) bool {
 	return t == reflect.TypeFor[sync.Mutex]() || t == reflect.TypeFor[sync.RWMutex]()
-}
-
-// refuseLostHandles refuses the functions, channels and other handles without the tag json:"-" that a restore would
-// make nil.  It keeps only those of the values that every replica has from its start.  v is invalid for other values,
-// whose layouts are noted in seen.
-func (ls *layouts) refuseLostHandles(l *layout, v reflect.Value, path string, seen map[any]bool) {
-	var key any = l
-	if v.IsValid() && v.Kind() == reflect.Pointer {
-		key = [2]any{l, v.Pointer()} // It may be part of a cycle.
-	}
-	if !v.IsValid() || v.Kind() == reflect.Pointer {
-		if seen[key] {
-			return
-		}
-		seen[key] = true
-	}
-	switch {
-	case l.form == formPointer && v.IsValid():
-		ls.refuseLostHandles(l.elem, v.Elem(), path, seen)
-	case l.form == formPointer:
-		ls.refuseLostHandles(l.elem, v, path, seen)
-	case l.form == formList && l.Kind() == reflect.Array && v.IsValid():
-		for i := range v.Len() {
-			ls.refuseLostHandles(l.elem, v.Index(i), path+"[]", seen)
-		}
-	case l.form == formList, l.form == formMap:
-		ls.refuseLostHandles(l.elem, reflect.Value{}, path+"[]", seen)
-	case l.form == formStruct:
-		for _, index := range l.kept {
-			if f := l.FieldByIndex(index); !v.IsValid() && f.Tag.Get("json") != "-" && f.Name != "_" && !worksWhenZero(f.Type) {
-				ls.problems = append(ls.problems, fmt.Errorf(`%s is a %s, which is not saved, so a restart or an undone call would lose it: `+
-					`keep it in a field of the object itself, tag it json:"-" if it may become nil, or write Snapshot and Restore`,
-					nameOf(path+"."+f.Name), f.Type))
-			}
-		}
-		for _, m := range l.members {
-			var field reflect.Value
-			if v.IsValid() {
-				field = v.FieldByIndex(m.index)
-			}
-			ls.refuseLostHandles(m.layout, field, path+"."+m.name, seen)
-		}
-	}
-}
-
-// worksWhenZero reports whether a type that holds no data needs no initial value, as a lock does.
-func worksWhenZero(t reflect.Type) bool {
-	for t.Kind() == reflect.Array {
-		t = t.Elem()
-	}
-	return t.Size() == 0 || t.PkgPath() == "sync" && t.Kind() == reflect.Struct && t != reflect.TypeFor[sync.Cond]()
 }

@@ -47,7 +47,10 @@ func New(object any) (*State, error) {
 	}
 	s := &State{pointer: pointer, layouts: newLayouts()}
 	s.root = s.layouts.of(pointer.Type(), "")
-	s.layouts.refuseLostHandles(s.root, pointer, "", map[any]bool{})
+	kept := s.root.keptFields(pointer, "", map[any]bool{})
+	for _, f := range kept {
+		s.layouts.refuseLost(f)
+	}
 	if err := s.layouts.err(); err != nil {
 		return nil, err
 	}
@@ -55,8 +58,10 @@ func New(object any) (*State, error) {
 		return nil, fmt.Errorf("%T marshals itself, so only it knows which fields to reset: give it the methods Snapshot and Restore", object)
 	}
 	var err error
-	s.initial, err = s.Snapshot()
-	return s, err
+	if s.initial, err = s.Snapshot(); err != nil {
+		return nil, err
+	}
+	return s, s.checkIndexes(kept)
 }
 
 // Snapshot returns the object's JSON in a new slice.  It fails for a value that would not be restored as it is.
