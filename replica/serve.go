@@ -112,6 +112,7 @@ const (
 // not rebuild an index in such a field.  So Serve fails if one can point to a struct that is saved in
 // a slice or behind a pointer, unless it begins with such structs of its own, as default settings do.
 //
+// An exported channel needs the tag too, unless its items hold no data, as in a chan struct{}.
 // Any other field that would be left out, such as an unexported one, makes Serve fail at once, and so
 // does a big.Float.  Give such a type a wrapper with MarshalJSON and UnmarshalJSON, or write Snapshot
 // and Restore.  If you add those two later, Restore gets the stored state as plain JSON, without the

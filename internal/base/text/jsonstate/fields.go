@@ -224,14 +224,10 @@ func isSkipped(f reflect.StructField) bool {
 // holdsNoData reports whether a type only serves the running process, as a lock or a logger does, or is a
 // container of such a type.
 func holdsNoData(t reflect.Type) bool {
-	containers := []reflect.Kind{reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map}
 	if t.Size() == 0 {
 		return true
 	}
-	// Stop at a named type, because a named container may contain itself.
-	for t.Name() == "" && slices.Contains(containers, t.Kind()) {
-		t = t.Elem()
-	}
+	t = innermost(t)
 	switch t.PkgPath() {
 	case "context", "log":
 		return true
@@ -243,4 +239,13 @@ func holdsNoData(t reflect.Type) bool {
 		return t == reflect.TypeFor[time.Timer]() || t == reflect.TypeFor[time.Ticker]()
 	}
 	return t.Kind() == reflect.Func || t.Kind() == reflect.Chan
+}
+
+// innermost returns the elements of nested containers.  It stops at a named type, because that may contain itself.
+func innermost(t reflect.Type) reflect.Type {
+	containers := []reflect.Kind{reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map}
+	for t.Name() == "" && slices.Contains(containers, t.Kind()) {
+		t = t.Elem()
+	}
+	return t
 }

@@ -62,11 +62,20 @@ func (l *layout) keptFields(v reflect.Value, path string, seen map[any]bool) (fo
 func (ls *layouts) refuseLost(f keptField) {
 	switch {
 	case f.isTagged():
+	case f.IsExported() && isQueue(f.Type):
+		ls.problems = append(ls.problems, fmt.Errorf(`%s is a %s, whose items are not saved, so a restart would lose them: `+
+			`keep them in a slice, or tag it json:"-" if they are no part of the state`, f.path, f.Type))
 	case !f.value.IsValid() && !worksWhenZero(f.Type):
 		ls.problems = append(ls.problems, fmt.Errorf(`%s is a %s, which is not saved, so a restart or an undone call would lose it: `+
 			`keep it in a field of the object itself, tag it json:"-" if it may become nil, or write Snapshot and Restore`,
 			f.path, f.Type))
 	}
+}
+
+// isQueue reports whether a type is a channel whose items are data, or a container of such channels.
+func isQueue(t reflect.Type) bool {
+	t = innermost(t)
+	return t.Kind() == reflect.Chan && !holdsNoData(t.Elem())
 }
 
 // worksWhenZero reports whether a type that holds no data needs no initial value, as a lock does.
