@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/authorship"
 )
 
 // Many structs have json tags already, and their authors expect those to name and hide fields on the
@@ -94,13 +96,13 @@ func appendNew(list []string, s string) []string {
 	return append(list, s)
 }
 
-// isForeignStruct reports whether another module declares t, so that the program may be unable to add tags.
+// isForeignStruct reports whether another module or protoc declares t, so that the program may be unable to add tags.
 func isForeignStruct(t reflect.Type) bool {
 	if t.Name() == "" {
 		_, ok := foreignUnnamed.Load(t)
 		return ok
 	}
-	return !isOwnPackage(t.PkgPath())
+	return authorship.IsForeign(t)
 }
 
 // noteForeign records the unnamed struct that the type of a field of another module is, or contains.

@@ -156,3 +156,24 @@ func main() {
 		}
 	}
 }
+
+// generatedUser is like what protoc generates.
+type generatedUser struct {
+	Name string `json:"userName,omitempty"`
+}
+
+func (*generatedUser) ProtoReflect() {}
+
+func TestJSONTagsOfProtobufMessages(t *testing.T) {
+	t.Parallel()
+	if _, err := (Msgpack{}).AppendValue(nil, &generatedUser{}); err != nil {
+		t.Errorf("a message: got %v, want no error", err)
+	}
+	type wrapper struct {
+		*generatedUser
+		Age int `json:"years"`
+	}
+	if _, err := (Msgpack{}).AppendValue(nil, wrapper{}); err == nil || !strings.Contains(err.Error(), "Age") {
+		t.Errorf("a struct that embeds a message: got %v, want a refusal", err)
+	}
+}

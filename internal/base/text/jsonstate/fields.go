@@ -6,11 +6,12 @@ import (
 	"encoding/json/v2"
 	"fmt"
 	"reflect"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/authorship"
 )
 
 // OmittedFields returns the paths of the fields, at any depth, that may hold data but that json.Marshal
@@ -27,22 +28,6 @@ func OmittedFields(t reflect.Type) (own, foreign []string) {
 	}
 	return slices.Clip(own[:len(w.omitted)]), own[len(w.omitted):]
 }
-
-// isForeign reports whether the author of the program cannot change the fields of a struct.
-func isForeign(t reflect.Type) bool {
-	if _, isProtobuf := reflect.PointerTo(t).MethodByName("ProtoReflect"); isProtobuf {
-		return true
-	}
-	path := t.PkgPath()
-	return path != "" && path != "main" && !strings.HasPrefix(path+"/", mainModule()+"/")
-}
-
-var mainModule = sync.OnceValue(func() string {
-	if info, ok := debug.ReadBuildInfo(); ok {
-		return info.Main.Path
-	}
-	return ""
-})
 
 // OmissionError returns the error for a state that leaves out the given fields, or nil if there are none.
 func OmissionError(paths []string) error {
@@ -101,7 +86,7 @@ func (w *walker) walk(v value, path string) {
 	w.seen[v] = true
 	if v.marshalsItself() {
 		t := v.indirect().Type
-		w.omit(isForeign(t), hiddenByEmbedded(t, path)...)
+		w.omit(authorship.IsForeign(t), hiddenByEmbedded(t, path)...)
 		return
 	}
 	switch v.Kind() {
@@ -150,7 +135,7 @@ type field struct {
 }
 
 // isForeign reports whether a field is unexported, and the program cannot change that.
-func (f field) isForeign() bool { return f.key == "" && isForeign(f.owner) }
+func (f field) isForeign() bool { return f.key == "" && authorship.IsForeign(f.owner) }
 
 func (f field) hasOption(name string) bool { return slices.Contains(f.options, name) }
 

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/authorship"
 )
 
 // A restore replaces the targets of saved pointers and the elements of saved slices, which this file calls records.  An
@@ -21,7 +23,7 @@ func (r records) add(l *layout, isReplaced bool, seen map[[2]any]bool) {
 		return
 	}
 	seen[key] = true
-	isLibraryValue := l.form != formStruct && isForeign(l.Type) // such as a time
+	isLibraryValue := l.form != formStruct && authorship.IsForeign(l.Type) // such as a time
 	if l.Kind() == reflect.Struct && !isLibraryValue {
 		r[l.Type] = r[l.Type] || isReplaced
 	}
@@ -49,7 +51,7 @@ func (r records) targetOf(t reflect.Type, isInLibrary bool, seen map[reflect.Typ
 	switch t.Kind() {
 	case reflect.Pointer:
 		// A handle may have pointers of its own to a library's type that the state also has.
-		if r[t.Elem()] && !(isInLibrary && isForeign(t.Elem())) {
+		if r[t.Elem()] && !(isInLibrary && authorship.IsForeign(t.Elem())) {
 			return t.Elem()
 		}
 		parts = append(parts, t.Elem())
@@ -58,7 +60,7 @@ func (r records) targetOf(t reflect.Type, isInLibrary bool, seen map[reflect.Typ
 	case reflect.Map:
 		parts = append(parts, t.Elem(), t.Key())
 	case reflect.Struct:
-		isInLibrary = isInLibrary || isForeign(t)
+		isInLibrary = isInLibrary || authorship.IsForeign(t)
 		for f := range t.Fields() {
 			parts = append(parts, f.Type)
 		}
@@ -134,7 +136,7 @@ func addressesIn(v reflect.Value, target reflect.Type, seen map[[2]any]bool) (fo
 			found = append(found, addressesIn(element, target, seen)...)
 		}
 	case reflect.Struct:
-		if isForeign(v.Type()) {
+		if authorship.IsForeign(v.Type()) {
 			return nil
 		}
 		for i := range v.NumField() {

@@ -9,6 +9,8 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/authorship"
 )
 
 // ownOptions are those with which a type's own methods are called.
@@ -120,7 +122,7 @@ type binaryValue interface {
 // needsBinary reports whether a struct can be saved only by its MarshalBinary, as a url.URL can.  The program's own
 // types do not count: theirs often is json.Marshal, which leaves out the same fields.
 func needsBinary(t reflect.Type) bool {
-	if !isForeign(t) || !reflect.PointerTo(t).Implements(reflect.TypeFor[binaryValue]()) {
+	if !authorship.IsForeign(t) || !reflect.PointerTo(t).Implements(reflect.TypeFor[binaryValue]()) {
 		return false
 	}
 	for f := range t.Fields() {

@@ -1,11 +1,37 @@
-package python
+// Package authorship tells the types that a program declares from those that its author cannot change.
+package authorship
 
 import (
+	"reflect"
 	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
 )
+
+// IsForeign reports whether another module declares a type, or protoc has generated it.  It is false for a type without
+// a name.
+func IsForeign(t reflect.Type) bool {
+	return t.PkgPath() != "" && (!isOwnPackage(t.PkgPath()) || isProtobuf(t))
+}
+
+// isProtobuf reports whether t is a protobuf message.  A struct that embeds one has its methods, but is none.
+func isProtobuf(t reflect.Type) bool {
+	if t.Kind() != reflect.Struct || !hasProtoReflect(reflect.PointerTo(t)) {
+		return false
+	}
+	for f := range t.Fields() {
+		if f.Anonymous && (hasProtoReflect(f.Type) || hasProtoReflect(reflect.PointerTo(f.Type))) {
+			return false
+		}
+	}
+	return true
+}
+
+func hasProtoReflect(t reflect.Type) bool {
+	_, ok := t.MethodByName("ProtoReflect")
+	return ok
+}
 
 var buildInfo = sync.OnceValues(debug.ReadBuildInfo)
 
