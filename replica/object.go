@@ -16,9 +16,9 @@ type Object interface {
 	// compare them to detect divergence: [encoding/json] sorts maps, and [encoding/gob] does not.
 	// No other method runs meanwhile.
 	//
-	// JSON leaves out unexported fields.  If the snapshot is the JSON of the object itself, [Serve]
-	// fails unless they have the tag json:"-".  Those of other modules and of protobuf messages
-	// only cause a warning.
+	// JSON leaves out unexported fields.  If the snapshot is the JSON of the object or of one of its
+	// fields, [Serve] fails unless they have the tag json:"-".  So it does for a container such as
+	// an atomic.Int64 or a list.List.  Other types of libraries and protobuf messages only cause a warning.
 	Snapshot() ([]byte, error)
 	// Restore replaces the state with one that Snapshot returned, perhaps on another machine.  It
 	// must not retain the slice, nor anything of the earlier state: [encoding/json.Unmarshal] keeps

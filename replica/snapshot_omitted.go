@@ -1,31 +1,92 @@
 package replica
 
 import (
+	"bytes"
+	"cmp"
 	"encoding/json"
 	"log/slog"
 	"reflect"
+	"slices"
 	"strings"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/authorship"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/jsonstate"
 )
 
-// checkOmittedFields returns an error if the object's own snapshot is its plain JSON, and that leaves fields out.
-// [state.verify] cannot notice this, because both snapshots that it compares lack those fields.
-// It only warns of fields that the program cannot export.
+// checkOmittedFields returns an error if the object's own snapshot is the plain JSON of the object or of one of its fields,
+// and that leaves fields out.  [state.verify] cannot notice this, because both snapshots that it compares lack those fields.
+// It only warns of the fields of a library's type that need not hold data.
 func (s *state) checkOmittedFields() error {
 	if _, isJSON := s.object.(jsonObject); isJSON { // asObject has checked it.
 		return nil
 	}
-	omitted, foreign := jsonstate.OmittedFields(reflect.TypeOf(s.object))
-	if len(omitted)+len(foreign) == 0 || !s.savesPlainJSON() || s.savesMoreOfSample() {
-		return nil
+	foreign, err := jsonstate.CheckOmissions(reflect.TypeOf(s.object), "")
+	if isComplete := err == nil && len(foreign) == 0; isComplete || !s.savesPlainJSON() || s.savesMoreOfSample() {
+		foreign, err = s.checkSavedField()
 	}
-	if len(foreign) > 0 {
-		s.logger.Warn("Snapshot returns the object's JSON, which leaves out unexported fields of other modules or of generated code. "+
+	if err == nil && len(foreign) > 0 {
+		s.logger.Warn("Snapshot returns JSON that leaves out unexported fields of other modules or of generated code. "+
 			"If they hold state, a restart loses it, so wrap their types in ones with MarshalJSON and UnmarshalJSON",
 			slog.String("fields", strings.Join(foreign, ", ")))
 	}
-	return jsonstate.OmissionError(omitted)
+	return err
+}
+
+// checkSavedField returns what the snapshot leaves out if it is the JSON of one field.
+func (s *state) checkSavedField() (foreign []string, err error) {
+	t := reflect.TypeOf(s.object)
+	if t.Kind() != reflect.Pointer || t.Elem().Kind() != reflect.Struct || !json.Valid(s.initial) {
+		return nil, nil
+	}
+	fields := reflect.VisibleFields(t.Elem())
+	suspects := slices.DeleteFunc(slices.Clone(fields), func(f reflect.StructField) bool {
+		foreign, err := omissionsOf(f)
+		return err == nil && len(foreign) == 0
+	})
+	if len(fieldsWithJSON(s.object, suspects, s.initial)) == 0 {
+		return nil, nil
+	}
+	// Empty fields look alike, and so does a Snapshot that copies them into other types.
+	sample, ok := s.inBlank(func(blank *state) ([]byte, error) {
+		jsonstate.FillSample(blank.object)
+		sample, err := blank.snapshotObject()
+		fields = fieldsWithJSON(blank.object, fields, sample)
+		return sample, err
+	})
+	isEmpty := slices.Contains([]string{"null", "{}", "[]"}, string(bytes.TrimSpace(sample))) // The state is in what a sample lacks.
+	if !ok || isEmpty {
+		return nil, nil
+	}
+	var first error
+	for _, f := range fields {
+		if foreign, err = omissionsOf(f); err == nil {
+			return foreign, nil // The snapshot may be that of this field, even if another looks the same.
+		}
+		first = cmp.Or(first, err)
+	}
+	return nil, first
+}
+
+func omissionsOf(f reflect.StructField) (foreign []string, err error) {
+	return jsonstate.CheckOmissions(reflect.PointerTo(f.Type), f.Name)
+}
+
+// fieldsWithJSON returns those fields of an object whose JSON is the snapshot.  It does not read what may be a handle,
+// which other goroutines may be using.
+func fieldsWithJSON(object Object, fields []reflect.StructField, snapshot []byte) (found []reflect.StructField) {
+	for _, f := range fields {
+		t := f.Type
+		if t.Kind() == reflect.Pointer {
+			t = t.Elem()
+		}
+		if f.Tag.Get("json") == "-" || t.Kind() == reflect.Interface || authorship.IsForeign(t) {
+			continue
+		}
+		if pointer := jsonstate.FieldPointer(object, f.Index); pointer != nil && isSameJSON(snapshot, plainJSON(pointer)) {
+			found = append(found, f)
+		}
+	}
+	return found
 }
 
 // savesPlainJSON reports whether the initial snapshot is what json.Marshal makes of the object.
@@ -58,7 +119,7 @@ func (s *state) savesMoreOfSample() bool {
 }
 
 // plainJSON returns the JSON of an object, or nil if it has none.
-func plainJSON(object Object) []byte {
+func plainJSON(object any) []byte {
 	// The program may never call the MarshalJSON of a field, so a panic in it must not stop the replica.
 	defer func() { _ = recover() }()
 	plain, _ := json.Marshal(object)

@@ -1,9 +1,11 @@
 package jsonstate
 
 import (
+	"bytes"
 	"cmp"
 	"encoding"
 	"encoding/json/v2"
+	"errors"
 	"fmt"
 	"reflect"
 	"slices"
@@ -20,13 +22,37 @@ import (
 // several places is reported only for the first.
 //
 // foreign has the fields that the program cannot export, because another module or a generator declares them.
-func OmittedFields(t reflect.Type) (own, foreign []string) {
-	w := walker{seen: map[value]bool{}}
-	w.walk(value{t, false}, "")
+func OmittedFields(t reflect.Type) (own, foreign []string) { return walkOver(t, "").fields() }
+
+func (w *walker) fields() (own, foreign []string) {
 	for _, path := range slices.Concat(w.omitted, w.foreign) {
 		own = append(own, strings.TrimPrefix(path, "."))
 	}
 	return slices.Clip(own[:len(w.omitted)]), own[len(w.omitted):]
+}
+
+// CheckOmissions returns an error if json.Marshal leaves out fields of the program, or the content of a container
+// such as an atomic.Int64.  foreign has the other fields that it leaves out.  All paths begin with name, if there is one.
+func CheckOmissions(t reflect.Type, name string) (foreign []string, err error) {
+	w := walkOver(t, name)
+	own, foreign := w.fields()
+	return foreign, errors.Join(OmissionError(own), w.containerError())
+}
+
+func (w *walker) containerError() error {
+	if len(w.containers) == 0 {
+		return nil
+	}
+	return fmt.Errorf(`the object's JSON leaves out the content of %s, so a restart would lose it: use a plain type such as an int64, `+
+		`a slice or a map, wrap it in a type with MarshalJSON and UnmarshalJSON, or tag it json:"-" if it holds no state`,
+		strings.Join(slices.Compact(w.containers), ", "))
+}
+
+// isContainer reports whether a struct of the standard library exists to hold the program's data.
+func isContainer(t reflect.Type) bool {
+	packages := []string{"sync/atomic", "container/list", "container/ring", "math/big"}
+	types := []reflect.Type{reflect.TypeFor[sync.Map](), reflect.TypeFor[strings.Builder](), reflect.TypeFor[bytes.Buffer]()}
+	return slices.Contains(packages, t.PkgPath()) || slices.Contains(types, t)
 }
 
 // OmissionError returns the error for a state that leaves out the given fields, or nil if there are none.
@@ -74,16 +100,25 @@ func (v value) indirect() value {
 }
 
 type walker struct {
-	seen    map[value]bool
-	omitted []string
-	foreign []string
+	seen        map[[2]any]bool // values, each with isInLibrary
+	isInLibrary bool            // the present value is in a field that the program does not declare
+	omitted     []string
+	foreign     []string
+	containers  []string
+}
+
+func walkOver(t reflect.Type, name string) *walker {
+	w := &walker{seen: map[[2]any]bool{}}
+	w.walk(value{t, false}, name)
+	return w
 }
 
 func (w *walker) walk(v value, path string) {
-	if w.seen[v] || holdsNoData(v.Type) {
+	key := [2]any{v, w.isInLibrary}
+	if w.seen[key] || holdsNoData(v.Type) {
 		return
 	}
-	w.seen[v] = true
+	w.seen[key] = true
 	if v.marshalsItself() {
 		t := v.indirect().Type
 		w.omit(authorship.IsForeign(t), hiddenByEmbedded(t, path)...)
@@ -99,14 +134,24 @@ func (w *walker) walk(v value, path string) {
 	case reflect.Map:
 		w.walk(value{v.Elem(), false}, path+"[]")
 	case reflect.Struct:
-		var fields flattener
-		fields.add(v, path, nil, nil)
-		for _, f := range fields.found {
-			if fields.omits(f) {
-				w.omit(f.isForeign(), f.path)
-			} else {
-				w.walk(f.value, f.path)
-			}
+		w.walkFields(v, path)
+	}
+}
+
+func (w *walker) walkFields(v value, path string) {
+	var fields flattener
+	fields.add(v, path, nil, nil)
+	isInLibrary := w.isInLibrary
+	for _, f := range fields.found {
+		if !fields.omits(f) {
+			w.isInLibrary = isInLibrary || authorship.IsForeign(f.owner)
+			w.walk(f.value, f.path)
+			w.isInLibrary = isInLibrary
+			continue
+		}
+		w.omit(f.isForeign(), f.path)
+		if isContainer(f.owner) && !isInLibrary {
+			w.containers = append(w.containers, nameOf(strings.TrimSuffix(f.path, "."+f.name)))
 		}
 	}
 }

@@ -12,6 +12,16 @@ func FillSample(object any) {
 	sampler{home: v.Type().PkgPath()}.fill(v)
 }
 
+// FieldPointer returns a pointer to a field of the struct that object points to, even if that field is unexported.  It
+// returns nil if an embedded pointer on the way is nil.
+func FieldPointer(object any, index []int) any {
+	v := reflect.ValueOf(object).Elem()
+	if _, err := v.FieldByIndexErr(index); err != nil {
+		return nil
+	}
+	return fieldOf(v, index).Addr().Interface()
+}
+
 type sampler struct {
 	home  string         // the package of the object
 	outer []reflect.Type // the types that contain the value
