@@ -31,7 +31,8 @@ type Options struct {
 	// Serial runs the calls of this server one at a time, so that the object needs no lock.  It excludes Replicated.
 	Serial bool
 	// ReadOnly lists the methods that change nothing, by the names that callers use, such as "get_balance".
-	// Clients may retry and hedge them.  A replicated object saves nothing after them.
+	// Clients may retry and hedge them.  A replicated object saves nothing after them, so unless it is
+	// Deterministic, it fails one that it finds to change the state.
 	ReadOnly []string
 	// Idempotent lists the methods that may run twice, so that clients retry them when a server dies during a
 	// call.  It excludes Replicated, whose writes are always retried and take effect once.

@@ -56,6 +56,7 @@ type primary struct {
 	dirty bool   // there are unsaved changes
 
 	checked uint64 // the stateNumber at the last checkSaved
+	reads   readChecks
 
 	released   uint64 // number of the claim with which this replica last released the role
 	releasedAt time.Time
@@ -82,6 +83,7 @@ func newPrimary(s *state, c config) *primary {
 	p := &primary{config: c, state: s, unfit: make(chan error, 1), lock: make(chan struct{}, 1)}
 	rand.Read(p.id[:])
 	s.tracksReplies = true
+	p.reads.methods = map[string]*readRecord{}
 	p.accepted, p.finishTimeout = newRWLock(), defaultShutdownTimeout
 	p.timeoutForHolder = func(context.Context, string) time.Duration { return drainHeartbeatTimeout }
 	p.gate = newGate(s, p.isLogged)
@@ -274,6 +276,7 @@ func (p *primary) catchUp(ctx context.Context, maxAge time.Duration) error {
 // read calls f after confirming that this replica is the active one, and that no batch is being
 // saved.
 func (p *primary) read(ctx context.Context, name string, f func() (any, error)) (any, error) {
+	arrived := time.Now()
 	if err := p.catchUp(ctx, p.maxAge); err != nil {
 		return nil, err
 	}
@@ -291,5 +294,8 @@ func (p *primary) read(ctx context.Context, name string, f func() (any, error)) 
 	}
 	began := time.Now()
 	defer func() { ticket.Done(time.Since(began)) }()
+	if p.state.isAtomic {
+		return p.readAtomically(ctx, name, arrived, f)
+	}
 	return f()
 }

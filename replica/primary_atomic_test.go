@@ -26,6 +26,7 @@ type primaries struct {
 	t              *testing.T
 	log, snapshots *fakeLog
 	saveEvery      time.Duration
+	options        expose.Options
 	accepted       []string // the losses that replicas accept from now on
 	chosen         atomic.Pointer[primary]
 	logged         testlog.Log
@@ -42,7 +43,7 @@ func (f *primaries) start(value any) *site {
 	if err != nil {
 		f.t.Fatal(err)
 	}
-	servant, err := describe(value, nil, expose.Options{})
+	servant, err := describe(value, nil, f.options)
 	if err != nil {
 		f.t.Fatal(err)
 	}

@@ -49,8 +49,11 @@ type Options struct {
 	// Atomic undoes a call that returns an error, panics, or whose result or changes cannot be encoded.
 	// It needs Primary.  A retry of that call gets the same error.  Each call then costs a snapshot, and
 	// one that is undone also a restore.  Only what a snapshot has is undone, and an error of
-	// Object.Intercept undoes nothing.  Read-only methods are not checked: what they change may be saved
-	// with a later call, or undone with it.  If Restore fails to undo a call, Serve returns an error.
+	// Object.Intercept undoes nothing.  If Restore fails to undo a call, Serve returns an error.
+	//
+	// A read-only method that is found to change the state fails, and is undone too.  The replica checks
+	// the first eight reads of each method, and later ones for a twentieth of the time that its reads take.
+	// It checks none if Snapshot is not deterministic.
 	Atomic bool
 	// SaveEvery, with Primary, replicates the state asynchronously at this interval.  Calls are
 	// faster then, but changes since the last save are lost when the active replica dies.  Zero
