@@ -20,8 +20,8 @@
 // Both read the same settings as the command line and the Python package, so a program runs unchanged on a laptop
 // and in a secured cluster.  The nodes are those of PCLUSTER_NS, or else of a context (docs/reference/cli.md), or else
 // localhost:9090.  PCLUSTER_TLS_CA, PCLUSTER_TLS_CERT, PCLUSTER_TLS_KEY and PCLUSTER_SECRET_FILE name the
-// credentials, which are read again when their files change.  PCLUSTER_TIMEOUT replaces the default timeout
-// of 10 s.  [Serve] lists the variables of a server.
+// credentials, which are read again when their files change.  A misspelling of one of those is an error.
+// PCLUSTER_TIMEOUT replaces the default timeout of 10 s.  [Serve] lists the variables of a server.
 //
 // # Other packages
 //

@@ -25,7 +25,10 @@ type environment struct {
 // readEnvironment reads the settings, and the files that they name.  nodes may be empty.
 func readEnvironment(nodes []string) (*environment, error) {
 	e := &environment{sources: settings.OfProcess()}
-	var err error
+	err := e.sources.CheckSpelling()
+	if err != nil {
+		return nil, err
+	}
 	if e.Connection, err = e.sources.Connection(nodes); err != nil {
 		return nil, err
 	}

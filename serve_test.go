@@ -224,6 +224,8 @@ func TestMistakes(t *testing.T) {
 		{want: "needs a certificate", env: variables{"PCLUSTER_TLS_CA": "system"}},
 		{want: "PCLUSTER_TLS_CERT and PCLUSTER_TLS_KEY belong together", env: variables{"PCLUSTER_TLS_CERT": "a.pem"}},
 		{want: "PCLUSTER_SECRET_FILE", env: variables{"PCLUSTER_SECRET_FILE": "missing"}},
+		{want: "did you mean PCLUSTER_TLS_CA", env: variables{"PCLUSTER_TLSCA": "ca.pem"}},
+		{want: "did you mean PCLUSTER_SECRET_FILE", env: variables{"PCLUSTER_SECRETFILE": "secret"}},
 		{want: "PCLUSTER_TIMEOUT", env: variables{"PCLUSTER_TIMEOUT": "0s"}},
 	} {
 		t.Run(row.want, func(t *testing.T) {
@@ -239,6 +241,14 @@ func TestMistakes(t *testing.T) {
 				t.Errorf("got %v, want an error with %q", err, row.want)
 			}
 		})
+	}
+}
+
+func TestConnectRefusesAMisspeltVariable(t *testing.T) {
+	startNode(t)
+	t.Setenv("PCLUSTER_TLSCA", "ca.pem")
+	if _, err := pc.Connect(t.Context(), pc.ConnectOptions{}); err == nil || !strings.Contains(err.Error(), "did you mean PCLUSTER_TLS_CA") {
+		t.Errorf("got %v, want a refusal", err)
 	}
 }
 

@@ -112,6 +112,30 @@ func TestMistake(t *testing.T) {
 	}
 }
 
+func TestCheckSpelling(t *testing.T) {
+	t.Parallel()
+	for names, want := range map[string]string{
+		"PCLUSTER_TLSCA": "PCLUSTER_TLS_CA", "PCLUSTER_TLS_CA_FILE": "PCLUSTER_TLS_CA", "PCLUSTR_TLS_CA": "PCLUSTER_TLS_CA",
+		"pcluster_tls_ca": "PCLUSTER_TLS_CA", "PYRO_CLUSTER_TLS_CA": "PCLUSTER_TLS_CA", "PCLUSTER_TLS_CRT": "PCLUSTER_TLS_CERT",
+		"PCLUSTER_SECRET": "PCLUSTER_SECRET_FILE", "PCLUSTER_SECRETS_FILE": "PCLUSTER_SECRET_FILE",
+
+		"PCLUSTER_TLS_CA PCLUSTER_TLS_CA_FILE":                                     "",
+		"PCLUSTER_TLS_CERT PCLUSTER_TLS_KEY PCLUSTER_SECRET_FILE":                  "",
+		"PCLUSTER_TLS PCLUSTER_TLS_CLIENT_CA PCLUSTER_NODE_CA PCLUSTER_NODE_KEY":   "",
+		"PCLUSTER_PORT PCLUSTER_SERVICE_HOST PCLUSTER_PORT_9090_TCP_ADDR":          "",
+		"PCLUSTER_TLS_CA_PORT PCLUSTER_TLS_CA_SERVICE_PORT_HTTP CLUSTER_TLS_CERT":  "",
+		"PCLUSTER_TLS_CA_SERVICE_HOST PCLUSTER_TLS_CA_PORT_443_TCP PATH PYRO_HOST": "",
+	} {
+		s := settings.Sources{Variables: map[string]string{}}
+		for name := range strings.FieldsSeq(names) {
+			s.Variables[name] = "x"
+		}
+		if err := s.CheckSpelling(); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), "mean "+want+"?") {
+			t.Errorf("%s: got %v, want %q", names, err, want)
+		}
+	}
+}
+
 const inPython = `
 from pyro_cluster._settings._config import load
 c = load()
