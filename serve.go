@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/builds"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 	"github.com/pyro-cluster/pyro-cluster/replica"
 )
@@ -39,7 +40,8 @@ import (
 func Serve(ctx context.Context, name string, object any, opts Options) error {
 	ctx, stop := untilSignal(ctx)
 	defer stop()
-	all, stopProbes, err := prepare(ctx, name, object, opts)
+	ctx, standing := builds.WatchStanding(ctx)
+	all, stopProbes, err := prepare(ctx, name, object, opts, standing)
 	if err != nil {
 		return unlessStopped(ctx, fmt.Errorf("pyrocluster: serve %q: %w", name, err))
 	}
@@ -55,7 +57,8 @@ func Serve(ctx context.Context, name string, object any, opts Options) error {
 }
 
 // prepare returns the options of a server, and answers its probes until stopProbes is called.
-func prepare(ctx context.Context, name string, object any, opts Options) (all replica.Options, stopProbes func(), err error) {
+func prepare(ctx context.Context, name string, object any, opts Options, standing func() builds.Standing,
+) (all replica.Options, stopProbes func(), err error) {
 	if err := opts.check(object); err != nil {
 		return all, nil, err
 	}
@@ -76,13 +79,26 @@ func prepare(ctx context.Context, name string, object any, opts Options) (all re
 	}
 	logger := cmp.Or(all.Logger, slog.Default()).With(slog.String("object", name))
 	if all.Ready == nil {
-		all.Ready = func(uris map[string]python.URI) { logger.Info("serving", slog.String("uri", uris[name].String())) }
+		all.Ready = func(uris map[string]python.URI) { logJoined(logger, uris[name], standing()) }
 	}
 	if httpPort == 0 {
 		return all, func() {}, nil
 	}
 	stopProbes, err = serveHTTP(ctx, host, httpPort, name, &all.ServeOptions, logger)
 	return all, stopProbes, err
+}
+
+// logJoined says what a server does now that it is in its group.
+func logJoined(logger *slog.Logger, uri python.URI, standing builds.Standing) {
+	at := slog.String("uri", uri.String())
+	switch {
+	case standing.IsBlocked():
+		logger.Error("this replica is blocked, and takes no calls", at, slog.String("reason", standing.Obstacle))
+	case standing.IsStandby():
+		logger.Info("this replica has joined as a standby", at)
+	default:
+		logger.Info("serving", at)
+	}
 }
 
 // unlessStopped drops the error of a server that was told to stop while it started.

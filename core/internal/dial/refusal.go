@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strings"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
@@ -42,7 +43,8 @@ type RefusedError struct {
 }
 
 func (e *RefusedError) Error() string {
-	return "connection to " + e.Endpoint + " rejected: " + e.Reason
+	// A replica that takes no calls poses as full, so that clients of all releases try again.  Its real cause follows.
+	return "connection to " + e.Endpoint + " rejected: " + strings.TrimPrefix(e.Reason, errcode.ReasonFull+": ")
 }
 
 // RefusalCode returns the code that the server sent, or else derives one from Reason.

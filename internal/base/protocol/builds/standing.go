@@ -84,7 +84,19 @@ type standingKey struct{}
 
 // WithStanding returns a context for naming.Serve, whose members then report the current standing.
 func WithStanding(ctx context.Context, current func() Standing) context.Context {
+	if watched, ok := ctx.Value(watchKey{}).(*func() Standing); ok {
+		*watched = current
+	}
 	return context.WithValue(ctx, standingKey{}, current)
+}
+
+type watchKey struct{}
+
+// WatchStanding returns a context for one call of replica.Serve, and a function that returns that replica's standing
+// once it has joined its group.
+func WatchStanding(ctx context.Context) (_ context.Context, current func() Standing) {
+	watched := func() Standing { return Standing{} }
+	return context.WithValue(ctx, watchKey{}, &watched), func() Standing { return watched() }
 }
 
 // StandingFrom returns the function that [WithStanding] has set, or nil.
