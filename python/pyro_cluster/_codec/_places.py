@@ -6,8 +6,8 @@ the other values, since they arrive as they were sent whatever the hint says.
 
 from __future__ import annotations
 
-import collections
 import base64
+import collections
 import contextlib
 import functools
 import json
