@@ -62,6 +62,7 @@ class Hint:
         """The types of the received data that load() returns as it is."""
         self.sends_scalars_as_they_are = shape.keeps_scalars and not shape.needs_trial_validation
         self._has_durations = any(map(is_duration, shape.reachable))
+        self._takes_aliases = _pydantic.takes_aliases(shape)
         self._one_pass = OnePass.of(hint, shape)
         self._is_array = type(shape) is Array
         self.reads_back = shape.may_change and not for_http  # An HTTP caller makes no classes, and gets masks.
@@ -125,6 +126,8 @@ class Hint:
                 data = paths.dump(self._shape, value, writing) if paths else self._shape.dump(value, writing)
             finally:
                 _plain.FOR_HTTP.reset(token)
+            if self._takes_aliases and writing.is_result:
+                data = _pydantic.with_given_keys(self._shape, value, data, writing)
         return self._for_serializer(data, serializer_id)
 
     def _may_arrive_as_another_class(self, data: object, serializer_id: int) -> bool:

@@ -200,7 +200,7 @@ STORED = StoredAccount(card="5678", note=None)
     ("hint", "value", "want"),
     [
         (Account, types.SimpleNamespace(card="12345678", password="hash"), {"card": "5678", "note": "none"}),
-        (Account, {"cardNumber": "12345678", "password": "hash"}, {"card": "5678", "note": "none"}),
+        (Account, {"cardNumber": "12345678", "password": "hash"}, {"cardNumber": "5678", "note": "none"}),
         (Account, Open(card="12345678"), {"card": "5678", "note": "none"}),
         (Member, types.SimpleNamespace(team=STORED, friends=[STORED]), {"team": "5678", "friends": ["5678"]}),
         (Page[Open | None], Page(rows=[types.SimpleNamespace(card="1")]), {"rows": [{"card": "1"}]}),

@@ -14,6 +14,7 @@ import pyro_cluster as pc
 import pytest
 import typed_service
 from pydantic import AfterValidator, BaseModel, Field, create_model
+from pydantic.alias_generators import to_camel
 
 
 @pytest.fixture(scope="module")
@@ -255,3 +256,44 @@ def test_a_caller_with_hints_needs_a_default_for_an_excluded_field(service):
     cls = dataclasses.make_dataclass("Login", [("name", str), ("secret", Annotated[str, Field(exclude=True)])])
     assert service.result(cls, cls("ann", "hash"), with_class=False) == {"name": "ann"}
     pytest.raises(pc.SerializeError, service.result, cls, cls("ann", "hash")).match("`secret`.* give it a default")
+
+
+# The keys of a dict
+
+
+class Member(BaseModel, alias_generator=to_camel):
+    user_id: int
+    card_number: Masked = ""
+    is_admin: bool = False
+
+
+class Team(BaseModel, alias_generator=to_camel):
+    all_members: list[Member]
+
+
+GIVEN = {"userId": 1, "cardNumber": NUMBER, "passwordHash": "hash"}
+SHOWN = {"userId": 1, "cardNumber": STARS, "isAdmin": False}
+BY_NAME = {"user_id": 1, "card_number": STARS, "is_admin": False}
+
+
+@pytest.mark.parametrize(
+    ("hint", "value", "want"),
+    [
+        (Member, GIVEN, SHOWN),
+        (Member | Stats | None, GIVEN, SHOWN),
+        (list[Member], [GIVEN, {"user_id": 1, "card_number": NUMBER}, Member(**GIVEN)], [SHOWN, BY_NAME, BY_NAME]),
+        (dict[int | str, Member], {"a": GIVEN}, {"a": SHOWN}),
+        (pydantic.RootModel[list[Member]], [GIVEN], [SHOWN]),
+        (Team, {"allMembers": [GIVEN]}, {"allMembers": [SHOWN]}),
+        (Team, SimpleNamespace(allMembers=[GIVEN]), {"all_members": [SHOWN]}),
+        (dataclasses.make_dataclass("Seat", [("member", Member)]), {"member": GIVEN}, {"member": SHOWN}),
+    ],
+)
+def test_a_dict_keeps_the_aliases_that_it_uses_as_keys(service, hint, value, want):
+    assert service.result(hint, value, with_class=False) == want
+    assert service.result_by_http(hint, value) == want
+    assert service.result(hint, value) == pydantic.TypeAdapter(hint).validate_python(want, by_name=True)
+
+
+def test_a_lazy_result_keeps_its_aliases(service):
+    assert service.result(Team, {"allMembers": Query(GIVEN)}, with_class=False) == {"allMembers": [SHOWN]}
