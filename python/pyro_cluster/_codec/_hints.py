@@ -27,12 +27,6 @@ from ._shapes._shape import MAX_FAULTS, Mismatch, Reading, Role, Shape, Writing,
 from ._shapes._unions import leaves_of_union
 from ._values import JSON, SERPENT
 
-_CHANGED = (
-    "it would arrive with another value, because a serializer, a validator or a __post_init__ changes it on its way. "
-    "Let that code keep a value that it has made, or move it into the method: "
-    "see docs/guide/types.md#when-your-code-changes-a-value"
-)
-
 
 class Hint:
     """A supported type hint. ``name`` begins the path in its errors, all of which are InvalidArguments.
@@ -54,6 +48,7 @@ class Hint:
             shape, self.is_left_to_pydantic = shape_of(hint, _pydantic, for_http)
         except TypeError as error:
             raise TypeError(f"{name} has an unsupported type hint: {error}") from error.__cause__
+        _pydantic.choose_result_validators(shape)
         self.marked = None if default is None else Marked(shape, default, _pydantic.with_constraints)
         self._shape = shape = self.marked.inner if self.marked else shape
         self.scalar = shape.scalar if isinstance(shape, Leaf) else None
@@ -61,6 +56,7 @@ class Hint:
         self.passing = frozenset[type]([self.scalar] if self.scalar else [])
         """The types of the received data that load() returns as it is."""
         self.sends_scalars_as_they_are = shape.keeps_scalars and not shape.needs_trial_validation
+        self.returns_scalars_as_they_are = self.sends_scalars_as_they_are and not shape.has_result_validators
         self._has_durations = any(map(is_duration, shape.reachable))
         self._takes_aliases = _pydantic.takes_aliases(shape)
         self._one_pass = OnePass.of(hint, shape)
@@ -87,7 +83,8 @@ class Hint:
 
     def dump(self, value: object, serializer_id: int, role: Role = Role.EVENT, subject: str = "") -> Any:
         """Return the plain data of a value. ``subject`` begins the error for a value that would change."""
-        if type(value) in SCALARS and self.sends_scalars_as_they_are:
+        keeps_scalars = self.returns_scalars_as_they_are if role is Role.RESULT else self.sends_scalars_as_they_are
+        if keeps_scalars and type(value) in SCALARS:
             return value
         writing = self._writing(serializer_id, role is Role.RESULT)
         paths = WindowsPaths() if self._shape.has_paths else None
@@ -96,8 +93,8 @@ class Hint:
             if self.reads_back or self._may_arrive_as_another_class(data, serializer_id):
                 reading = Reading(role=role, coerce=_pydantic.converted, is_trial=True, is_lenient=self._is_lenient)
                 if changed := self._read_back(value, data, serializer_id, writing, reading):
-                    faults = [{"path": self._name + path, "reason": _CHANGED} for path in changed[:MAX_FAULTS]]
-                    raise InvalidArgument(f"{subject}{faults[0]['path']}: {_CHANGED}", faults)
+                    faults = [{"path": self._name + path, "reason": _pydantic.CHANGED} for path in changed[:MAX_FAULTS]]
+                    raise InvalidArgument(f"{subject}{faults[0]['path']}: {_pydantic.CHANGED}", faults)
             if paths:  # The trial comes first, since it would take the slashes for a change of the value.
                 data = paths.with_slashes(self._shape, data)
         except Mismatch as error:

@@ -42,7 +42,7 @@ class Signature:
         self._has_only_builtin_hints = all(hint.travels_by_pyros_rules for hint in self._parameters.by_name.values())
         self._results: dict[Reader, Result] = {}
         self._result = self._result_for(Reader.PACKAGE)
-        self._returns_scalars_as_they_are = self._result.whole.sends_scalars_as_they_are
+        self._returns_scalars_as_they_are = self._result.whole.returns_scalars_as_they_are
 
         self.typing_of_result = Typing.BUILTIN if self._result.whole.travels_by_pyros_rules else typing
         """How a client decodes the reply."""

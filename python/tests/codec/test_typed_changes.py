@@ -133,7 +133,8 @@ def test_a_hook_that_checks_tidies_or_derives_is_no_change(service, serializer):
     sent = Tidy(" tea ", math.nan, 0.1, ("a",), Part({8, 0, 16}), more, "x", "y")
     got = service.argument(Tidy, sent, serializer=serializer)
     assert (got.name, got.price, got.code, got.number) == ("tea", Decimal("0.1"), "X", sent.number)
-    assert service.result(Tidy, sent).tags == ["a"]
+    unsalted = dataclasses.make_dataclass("Tidy", [("salted", str)], bases=(Tidy,))
+    assert service.result(unsalted, sent).tags == ["a"]
 
 
 @pytest.mark.parametrize("kind", ["dataclass", "struct", "model_post_init"])
@@ -149,6 +150,62 @@ def test_a_model_with_only_a_private_attribute_is_not_read_back(service):
 
     service.argument(Cached, Cached())
     assert len(made) == 2
+
+
+# Validators among the methods of a standard dataclass
+
+
+@dataclass
+class Payment:
+    price: Decimal
+    currency: str = "eur"
+
+    @pydantic.field_validator("price")
+    @classmethod
+    def check_price(cls, price):
+        assert price > 0, "it must be positive"
+        return price
+
+    @pydantic.model_validator(mode="after")
+    def check_currency(self):
+        assert self.currency == "eur" or self.price < 100, "too much"
+        return self
+
+    tidy = pydantic.field_validator("currency", mode="before")(lambda currency: currency.lower())
+
+
+class Inherited(Payment):
+    pass
+
+
+@pytest.mark.parametrize("cls", [Payment, Inherited])
+@pytest.mark.parametrize("with_class", [True, False])
+def test_the_validators_of_a_standard_dataclass_run(service, cls, with_class):
+    def send(*fields):
+        return service.argument(list[cls | None], [cls(*fields), None], with_class)[0]
+
+    assert send(Decimal("2.50"), "USD") == cls(Decimal("2.50"), "usd")
+    pytest.raises(pc.InvalidArgument, send, Decimal(-5)).match(r"value\[0\]\.price: .*it must be positive")
+    pytest.raises(pc.InvalidArgument, send, Decimal(500), "usd").match("too much")
+    assert service.result(cls, cls(Decimal(1))) == cls(Decimal(1))
+
+
+@pytest.mark.parametrize(
+    ("hint", "members"),
+    [
+        (int, {"fee": field(default=0, init=False)}),
+        (int, {"fee": 0, "write": pydantic.field_serializer("fee")(lambda fee: fee * 100)}),
+        (Annotated[int, pydantic.PlainSerializer(lambda fee: fee * 100)], {"fee": 0}),
+    ],
+)
+def test_a_standard_dataclass_whose_validators_cannot_run_is_refused(service, hint, members):
+    def make(decorate):
+        return decorate(type("Charge", (Payment,), {"__annotations__": {"fee": hint}, **members}))
+
+    pytest.raises(TypeError, service.argument, make(dataclass), None).match("Charge .* pydantic.dataclasses.dataclass")
+    advised = make(pydantic.dataclasses.dataclass)
+    assert service.argument(advised, advised(Decimal(1))).price == 1
+    pytest.raises(pc.InvalidArgument, service.argument, advised, {"price": -1}, False).match("positive")
 
 
 # Renamed fields

@@ -3,18 +3,23 @@
 import dataclasses
 import datetime as dt
 import uuid
+from collections.abc import Iterator
 from dataclasses import dataclass, field
+from pathlib import Path
 from types import SimpleNamespace
-from typing import Annotated, NamedTuple
+from typing import Annotated, NamedTuple, TypedDict
 
 import attrs
 import msgspec
 import pydantic
+import Pyro5.api
 import pyro_cluster as pc
 import pytest
 import typed_service
+from lone_server import lone_server
 from pydantic import AfterValidator, BaseModel, Field, create_model
 from pydantic.alias_generators import to_camel
+from pydantic_core import core_schema
 
 
 @pytest.fixture(scope="module")
@@ -227,6 +232,102 @@ def test_a_validator_may_sort_converted_rows(service):
     hint = Annotated[list[CardOut], AfterValidator(lambda cards: sorted(cards, key=lambda card: card.number))]
     got = service.result(hint, [SimpleNamespace(number="2222"), SimpleNamespace(number="1111")])
     assert [card.number for card in got] == ["****1111", "****2222"]
+
+
+# Validators outside a model
+
+
+def mask(number):
+    return "****" + number[-4:]
+
+
+class CardNumber(str):
+    @classmethod
+    def __get_pydantic_core_schema__(cls, source, handler):
+        return core_schema.no_info_after_validator_function(lambda number: cls(mask(number)), handler(str))
+
+
+@dataclass
+class Card:
+    number: Masked
+
+
+class CardDict(TypedDict):
+    number: Masked
+
+
+@dataclass
+class CheckedCard:
+    number: str
+    hide = pydantic.field_validator("number")(mask)
+
+
+@dataclass
+class Limits:
+    number: Annotated[str, msgspec.Meta(min_length=1), AfterValidator(mask)]
+
+
+@pytest.mark.parametrize(
+    ("hint", "value", "want"),
+    [
+        (Masked, NUMBER, STARS),
+        (Masked | None, NUMBER, STARS),
+        (Masked | int, NUMBER, STARS),
+        (Masked | int, uuid.UUID(int=0x4444), STARS),
+        (list[Masked], [NUMBER], [STARS]),
+        (dict[Masked, Masked], {NUMBER: NUMBER}, {STARS: STARS}),
+        (Annotated[list[Masked], Field(max_length=1)], [NUMBER], [STARS]),
+        (Annotated[str, pydantic.BeforeValidator(mask)], NUMBER, STARS),
+        (CardNumber, NUMBER, STARS),
+        *[(cls, cls(number=NUMBER), {"number": STARS}) for cls in (Card, CardDict, CheckedCard, Limits)],
+        *[(cls, card, {"number": STARS}) for cls in (Card, CheckedCard) for card in CARDS],
+    ],
+)
+def test_a_validator_outside_a_model_masks_at_the_server(service, hint, value, want):
+    assert service.result(hint, value, with_class=False) == want
+    assert service.result_by_http(hint, value) == want
+    assert NUMBER not in repr(service.result(hint, value))
+
+
+@pytest.mark.parametrize(
+    "marks", [[pydantic.PlainValidator(mask)], [AfterValidator(mask), pydantic.PlainSerializer(str)]]
+)
+def test_a_mask_that_chooses_the_form_is_applied_or_refused(service, marks):
+    hint = Annotated[str, *marks]
+    assert service.result_by_http(hint, NUMBER) == STARS
+    pytest.raises(pc.PyroError, service.result, hint, NUMBER, with_class=False).match("it would arrive")
+
+
+@pytest.mark.parametrize(
+    "value", [b"\xff", dt.timedelta(seconds=1), Path("a"), pydantic.SecretStr("a"), Tag("a"), Stats(1, 2), {1}]
+)
+def test_a_validator_that_only_checks_leaves_a_result_alone(service, value):
+    hint = Annotated[type(value), AfterValidator(lambda each: each)]
+    assert service.result(hint, value) == value
+    assert service.result_by_http(hint, value) == service.result_by_http(Annotated[type(value), Field()], value)
+
+
+def test_a_validator_outside_a_model_masks_without_a_decorator(cluster):
+    class Cards:
+        def number(self) -> Masked:
+            return NUMBER
+
+        def numbers(self) -> Iterator[Masked]:
+            yield NUMBER
+
+    with lone_server(Cards()) as daemon, Pyro5.api.Proxy(daemon.uri) as stock:
+        for proxy in cluster.proxy(daemon.uri), stock:
+            assert [proxy.number(), *proxy.numbers()] == [STARS, STARS]
+
+
+def test_a_validator_outside_a_model_does_not_run_twice_in_silence(service):
+    euros = Annotated[float, AfterValidator(lambda cents: cents / 100)]
+    pytest.raises(pc.PyroError, service.result, list[euros], [300]).match(r"result\[0\]: it would arrive")
+
+
+def test_a_result_that_a_validator_refuses_stays_at_the_server(service):
+    refusal = pytest.raises(pc.PyroError, service.result, Card, Card(int(NUMBER)), with_class=False)
+    assert "ran, but cannot return its result.number" in str(refusal.value) and NUMBER not in str(refusal.value)
 
 
 # Excluded fields

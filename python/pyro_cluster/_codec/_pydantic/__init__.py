@@ -15,19 +15,22 @@ Marks, such as ``PlainSerializer``, are known by the names of their classes. ``_
 ``__pydantic_generic_metadata__`` too.
 """
 
-from ._arrival import changed_paths, check_arrival, detached, may_arrive_as_another_class
+from ._arrival import CHANGED, changed_paths, check_arrival, detached, may_arrive_as_another_class
 from ._given_keys import takes_aliases, with_given_keys
 from ._instances import SECRET, fields_in_state, validates_calls
 from ._resolve import shape_of_marked, shape_of_type, shape_of_unknown, shape_of_whole, with_constraints
+from ._result_validators import choose_result_validators
 from ._serializing import DUMPER
 from ._unset_annotation import mark_unset, note_unset, unset_fields
 from ._validated import converted
 
 __all__ = [
+    "CHANGED",
     "DUMPER",
     "SECRET",
     "changed_paths",
     "check_arrival",
+    "choose_result_validators",
     "converted",
     "detached",
     "fields_in_state",

@@ -25,6 +25,12 @@ from ._model_field import ModelField
 from ._models import Model, Root
 from ._serializing import plain_of_pydantic
 
+CHANGED = (
+    "it would arrive with another value, because a serializer, a validator or a __post_init__ changes it on its way. "
+    "Let that code keep a value that it has made, or move it into the method: "
+    "see docs/guide/types.md#when-your-code-changes-a-value"
+)
+
 _ROUNDING = 4  # units in the last place by which repeatable code, such as normalizing a vector, may move a float
 
 
@@ -81,6 +87,11 @@ def changed_paths(shape: Shape, sent: Any, arrived: Any, writing: Writing, readi
     ``writing`` and ``reading`` are those by which it has been read back.
     """
     return _Comparison(writing, reading).paths(shape, sent, arrived, _Before.NOTHING)
+
+
+def paths_changed_again(shape: Shape, sent: Any, arrived: Any, writing: Writing, reading: Reading) -> list[str]:
+    """Like changed_paths, for a value that its validators have made."""
+    return _Comparison(writing, reading).paths(shape, sent, arrived, _Before.VALIDATION)
 
 
 @dataclasses.dataclass

@@ -13,7 +13,7 @@ from .._shapes._containers import Entries, Items
 from .._shapes._generics import annotated
 from .._shapes._leaves import Leaf, is_duration
 from .._shapes._plain import FOR_HTTP, SCALARS, in_lists_and_seconds, is_model_class, mark_bytes
-from .._shapes._shape import Fits, Mismatch, Reading, Renamed, Role, Shape, Wrapper, Writing
+from .._shapes._shape import Fits, Instance, Mismatch, Reading, Renamed, Role, Shape, Wrapper, Writing
 from .._shapes._unions import Union
 from ._attempts import CONTROL, CONVERTING, FIRST, LAX, LOADED, WITHOUT_GENERATED, Attempt
 from ._cutting import copied
@@ -23,6 +23,7 @@ from ._model_field import ModelField
 from ._models import Model, details, explained, sees_all_parts
 from ._preparation import Preparation
 from ._renames import check_renames
+from ._result_validators import validated_result
 from ._serializing import DUMPER, serialize
 from ._unset import NewValues, UnsetFields
 
@@ -59,6 +60,19 @@ class Validated(Wrapper):
         return _adapter(list[self.hint])  # type: ignore[name-defined]
 
     def dump(self, value: Any, writing: Writing) -> Any:
+        if self.validates_results and writing.is_result and not self._is_made_already(value, writing):
+            return validated_result(self, self._dump, value, writing, _reading_of_result())
+        return self._dump(value, writing)
+
+    def _is_made_already(self, value: object, writing: Writing) -> bool:
+        """Report whether pydantic has dumped the value, or it is of a class such as a data frame.
+
+        The validator of such a class only rebuilds it from what its serializer writes.
+        """
+        is_own_class = isinstance(self.inner, Instance) and self.inner.holds(value)
+        return self.is_opaque and (writing.is_serialized or is_own_class)
+
+    def _dump(self, value: Any, writing: Writing) -> Any:
         if not self.is_opaque:
             return self._in_wire_forms(self.inner.dump(value, writing), writing)
         is_raw = not self.inner.holds(value)
@@ -77,7 +91,7 @@ class Validated(Wrapper):
         return has_secret or has_json_serializer(self.adapter.core_schema)
 
     def dump_all(self, values: Collection[Any], writing: Writing) -> list[Any]:
-        if self.is_opaque:
+        if self.is_opaque or (self.validates_results and writing.is_result):
             return super().dump_all(values, writing)
         return list(self._in_wire_forms(self.inner.dump_all(values, writing), writing))
 
@@ -244,10 +258,16 @@ class Checked(Wrapper):
         # Of a Field, only the constraints apply to a finished value. A discriminator would need the type.
         checks = [check for mark in marks for check in getattr(mark, "metadata", [mark])]
         self._adapter = checked_adapter(annotated(Any, checks))
+        self.has_validator = any(map(is_validator, checks))
         self._adapter_by_class = {}
         for cls in number_classes:
             with contextlib.suppress(Exception):  # pydantic refuses a fraction as the bound of an int, in several ways
                 self._adapter_by_class[cls] = _adapter(annotated(cls, checks))
+
+    def dump(self, value: Any, writing: Writing) -> Any:
+        if self.validates_results and writing.is_result:
+            return validated_result(self, self.inner.dump, value, writing, _reading_of_result())
+        return self.inner.dump(value, writing)
 
     def load(self, data: Any, reading: Reading) -> Any:
         value = self.inner.load(data, reading)
@@ -256,6 +276,17 @@ class Checked(Wrapper):
             return None if value is None else adapter.validate_python(value)
         except (TypeError, ValueError) as error:
             raise explained(error) from None
+
+
+def is_validator(mark: object) -> bool:
+    """Report whether a mark or a class brings a validator of the application's."""
+    is_of_pydantic = getattr(mark, "__module__", "").startswith("pydantic")
+    has_own_schema = hasattr(mark, "__get_pydantic_core_schema__") and not is_of_pydantic
+    return has_own_schema or (is_of_pydantic and type(mark).__name__.endswith("Validator"))
+
+
+def _reading_of_result() -> Reading:
+    return Reading(role=Role.RESULT, coerce=converted, is_trial=True)
 
 
 def _refuses_only_types(error: Exception) -> bool:

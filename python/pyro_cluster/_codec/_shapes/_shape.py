@@ -159,6 +159,10 @@ class Shape:
     """Whether a pydantic serializer or a custom one chooses its form on the wire."""
     runs_code = False
     """Whether it has a custom serializer or validator."""
+    has_validator = False
+    """Whether its marks, or a class that is no record, bring a custom validator."""
+    validates_results = False
+    """Whether it runs validators when it dumps a result, because they are outside a model."""
     has_hook = False
     """Whether it is a class whose own code, such as ``__post_init__``, runs again when a receiver makes an instance."""
     has_own_dump = False
@@ -318,6 +322,10 @@ class Shape:
     @functools.cached_property
     def has_code(self) -> bool:
         return any(shape.runs_code for shape in self.reachable)
+
+    @functools.cached_property
+    def has_result_validators(self) -> bool:
+        return any(shape.validates_results for shape in self.reachable)
 
     @functools.cached_property
     def has_hooks(self) -> bool:

@@ -225,7 +225,8 @@ class Union(Shape):
         return max(rivals, key=lambda each: sum(_agreement(*pair) for pair in within[each]))
 
     def dump(self, value: Any, writing: Writing) -> Any:
-        if value is None or (type(value) in SCALARS and self.keeps_scalars):
+        may_be_masked = writing.is_result and self.has_result_validators
+        if value is None or (type(value) in SCALARS and self.keeps_scalars and not may_be_masked):
             return value
         if alternative := self.alternative_of(value):
             data = alternative.dump(value, writing)
@@ -237,6 +238,10 @@ class Union(Shape):
             for each in masking:
                 with contextlib.suppress(Mismatch):
                     return each.dump(value, writing)
+        if may_be_masked and isinstance(value, FLAT):  # such as a UUID for a masked str
+            chosen = self.candidates(Shape.dump(self, value, writing))
+            if chosen and chosen[0].has_result_validators:
+                return chosen[0].dump(value, writing)
         items = collected(value, writing) if list in self.wire else value
         if items is not value:  # Dump the collected list, or the first alternative would exhaust the iterator.
             return self.dump(items, writing)

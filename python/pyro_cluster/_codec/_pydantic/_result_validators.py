@@ -1,0 +1,74 @@
+"""Runs the validators outside models on a result before it leaves the server, since one of them may mask a value.
+
+A model needs none of this. Its instances have met its validators, and any other result is converted to one.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Callable
+from typing import Any
+
+from .._shapes._plain import FOR_HTTP
+from .._shapes._record_kinds import Dataclass
+from .._shapes._shape import Mismatch, Reading, Shape, Writing
+from ._arrival import CHANGED, detached, paths_changed_again
+from ._dataclasses import has_validators
+
+
+def choose_result_validators(root: Shape) -> None:
+    """Set ``validates_results`` on the outermost shapes that pydantic loads, if they have such a validator."""
+    for shape in _walk(root, lambda each: each.is_validated or each.has_validator):
+        if shape.is_validated or shape.has_validator:
+            shape.validates_results = any(map(_has_validator, _walk(shape, lambda each: each.is_model or each.is_root)))
+
+
+def _has_validator(shape: Shape) -> bool:
+    return shape.has_validator or (isinstance(shape, Dataclass) and has_validators(shape.cls))
+
+
+def _walk(root: Shape, is_end: Callable[[Shape], bool]) -> list[Shape]:
+    found, pending = [], [root]
+    while pending:
+        if (shape := pending.pop()) not in found:
+            found.append(shape)
+            pending += () if is_end(shape) else shape.children
+    return found
+
+
+def validated_result(
+    shape: Shape, dump: Callable[[Any, Writing], Any], value: Any, writing: Writing, reading: Reading
+) -> Any:
+    """Return the plain data of what the validators make of a result. ``dump`` writes a value without them."""
+    if value is None:
+        return dump(value, writing)
+    # The validators need the real values of secrets, and bytes as they are.
+    token, how = FOR_HTTP.set(False), dataclasses.replace(writing, for_json=False)
+    try:
+        data = dump(value, how)
+        try:
+            validated = shape.load(detached(data), reading)
+        except Mismatch:
+            may_be_for_display = shape.has_custom_dumps and data is not value
+            if not may_be_for_display:
+                raise
+        else:
+            value, how = validated, dataclasses.replace(how, is_serialized=False)
+            given, data = data, dump(value, how)
+            if data != given:
+                _check_it_stays(shape, value, data, how, reading)
+    finally:
+        FOR_HTTP.reset(token)
+    if FOR_HTTP.get() or writing.for_json:
+        return dump(value, dataclasses.replace(how, for_json=writing.for_json))
+    return data
+
+
+def _check_it_stays(shape: Shape, value: Any, data: Any, writing: Writing, reading: Reading) -> None:
+    """Raise Mismatch if the validators of a caller with hints would change the value once more."""
+    try:
+        arrived = shape.load(detached(data), reading)
+    except Exception:  # noqa: BLE001 - the caller says what is wrong, and one without hints needs no validator
+        return
+    if paths := paths_changed_again(shape, value, arrived, writing, reading):
+        raise Mismatch(CHANGED, paths[0])
