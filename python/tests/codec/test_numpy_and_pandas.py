@@ -225,3 +225,47 @@ def test_the_type_of_a_number_is_refused_as_a_hint_with_advice_that_works(sample
     for send in ways.argument, ways.result:
         arrived = send(advised, cls(1))
         assert (type(arrived), arrived) == (advised, 1)
+
+
+@dataclasses.dataclass
+class Normalized:
+    vector: Any
+
+    def __post_init__(self):
+        self.vector = self.vector / (abs(self.vector) ** 2).sum() ** 0.5
+
+
+@pytest.mark.parametrize("dtype", ["float16", "float32", "float64", "complex64"])
+def test_rounding_within_an_array_is_no_change(ways, samples, dtype):
+    np = samples.np
+    cls = dataclasses.make_dataclass("Embedding", [("vector", np.ndarray)], bases=(Normalized,))
+    for seed in range(20):
+        sent = cls(np.random.default_rng(seed).random(64).astype(dtype))
+        assert np.allclose(ways.argument(cls, sent).vector, ways.result(cls, sent).vector)
+
+    def scale(self):
+        self.vector = self.vector * (1 + 16 * np.finfo(dtype).eps)
+
+    growing = dataclasses.make_dataclass("Growing", [("vector", np.ndarray)], namespace={"__post_init__": scale})
+    pytest.raises(pc.InvalidArgument, ways.argument, growing, growing(np.ones(2, dtype))).match("another value")
+
+
+def test_rounding_of_a_numpy_number_is_no_change(ways, samples):
+    def normalize(self):
+        length = (self.x**2 + self.y**2) ** 0.5
+        self.x, self.y = self.x / length, self.y / length
+
+    cls = dataclasses.make_dataclass("Direction", [("x", float), ("y", float)], namespace={"__post_init__": normalize})
+    for dtype in "float32", "float64":
+        for x, y in samples.np.random.default_rng(0).random((20, 2)).astype(dtype):
+            assert ways.argument(cls, cls(x, y)).x == pytest.approx(cls(x, y).x)
+
+
+def test_rounding_within_a_data_frame_is_no_change(ways, samples):
+    pd = samples.pd
+    frame = Annotated[pd.DataFrame, PlainValidator(pd.DataFrame), PlainSerializer(lambda each: each.to_dict("list"))]
+    series = Annotated[pd.Series, PlainValidator(pd.Series), PlainSerializer(lambda each: each.tolist())]
+    for hint, make in (frame, pd.DataFrame), (series, lambda columns: pd.Series(columns["a"])):
+        cls = dataclasses.make_dataclass("Weights", [("vector", hint)], bases=(Normalized,))
+        for column in samples.np.random.default_rng(0).random((20, 64)):
+            assert len(ways.argument(cls, cls(make({"a": column}))).vector) == 64

@@ -137,6 +137,11 @@ def test_a_hook_that_checks_tidies_or_derives_is_no_change(service, serializer):
     assert service.result(unsalted, sent).tags == ["a"]
 
 
+def test_the_forms_of_json_are_no_change(service):
+    cls = dataclasses.make_dataclass("Parcel", [("more", Any)], namespace={"__post_init__": lambda self: None})
+    assert service.argument(cls, cls({1: b"a"}), serializer="json").more == {"1": "YQ=="}
+
+
 @pytest.mark.parametrize("kind", ["dataclass", "struct", "model_post_init"])
 def test_a_dict_meets_the_hook_once(service, kind):
     assert service.argument(WITH_FEE[kind], {"total": 100}).total == 105

@@ -8,7 +8,6 @@ import dataclasses
 import datetime
 import enum
 import json
-import math
 import sys
 from collections import abc
 from collections.abc import Callable, Iterator
@@ -16,13 +15,14 @@ from typing import Any
 
 from .._shapes._columns import have_exact_keys
 from .._shapes._containers import Entries, Items, is_sequence
-from .._shapes._plain import SCALARS, is_record_class, is_subclass
+from .._shapes._plain import SCALARS, in_json_forms, in_lists_and_seconds, is_record_class, is_subclass
 from .._shapes._records import MISSING, Field, Record
 from .._shapes._shape import Mismatch, Part, Reading, Shape, Writing, unwrapped
 from .._shapes._unions import Union
 from ._cutting import fields_as_dict
 from ._model_field import ModelField
 from ._models import Model, Root
+from ._rounding import differs_only_by_rounding
 from ._serializing import plain_of_pydantic
 
 CHANGED = (
@@ -30,8 +30,6 @@ CHANGED = (
     "Let that code keep a value that it has made, or move it into the method: "
     "see docs/guide/types.md#when-your-code-changes-a-value"
 )
-
-_ROUNDING = 4  # units in the last place by which repeatable code, such as normalizing a vector, may move a float
 
 
 def may_arrive_as_another_class(shape: Shape, data: object) -> bool:
@@ -111,8 +109,8 @@ class _Comparison:
             return []
         if type(sent) in SCALARS and type(sent) is type(arrived) and sent == arrived and not shape.has_models:
             return []
-        if type(sent) is type(arrived) is float and abs(sent - arrived) <= _ROUNDING * math.ulp(sent) < math.inf:
-            return []
+        if differs_only_by_rounding(sent, arrived):
+            return [""] if self._loses_digits(shape, sent, arrived) else []
         sent = self._as_sent(shape, sent)
         has_validator = shape.runs_code and not isinstance(unwrapped(shape), Model)
         if before is _Before.HOOK and (has_validator or not shape.holds(sent)):
@@ -141,6 +139,11 @@ class _Comparison:
             return [] if _is_reordered(items, arrived) else paths
         return paths
 
+    def _loses_digits(self, shape: Shape, sent: Any, arrived: Any) -> bool:
+        """Report whether it is the serializer of a data frame or a series that rounds, as pandas' JSON does."""
+        is_suspect = shape.has_serializers and hasattr(type(sent), "equals") and not sent.equals(arrived)
+        return is_suspect and not _is_same(sent, self._converted(shape, sent))
+
     def _paths_of_whole(self, shape: Shape, sent: Any, arrived: Any, before: _Before) -> list[str]:
         """Compare a value whose parts cannot be paired with those that have arrived, as in a set."""
         is_set = isinstance(sent, abc.Set) and isinstance(shape, Items)
@@ -166,7 +169,10 @@ class _Comparison:
     def _converted(self, shape: Shape, value: Any) -> Any:
         """Return a part as it would arrive by itself, without the code of what is around it."""
         try:
-            return shape.load(detached(shape.dump(value, self.writing)), self.reading)
+            data = shape.dump(value, self.writing)
+            if self.writing.for_json and type(shape) is Shape:  # No hint restores what JSON writes as text.
+                return in_json_forms(in_lists_and_seconds(data))
+            return shape.load(detached(data), self.reading)
         except Exception:  # noqa: BLE001 - a validator may need the other fields
             return value
 
