@@ -272,10 +272,20 @@ def advice(error: WouldChange, value: object, example: str) -> str:
     return "send plain data or a dataclass in its place"
 
 
+def _is_plain_data_under_any(value: object) -> bool:
+    with contextlib.suppress(Mismatch, RecursionError):
+        Shape().dump(value, Writing(_pydantic.DUMPER))
+        return True
+    return False
+
+
 def prepare_event(data: object, serializer_id: int) -> Any:
     """Return the data of an event without ``type=``, or raise SerializeError if it would not arrive equal."""
     try:
         return Sender(serializer_id, Role.EVENT).prepare(data, UNHINTED)
     except WouldChange as error:
         remedy = "" if error.needs_pyro else f": {advice(error, data, 'type={}')}, here and in the subscribers"
+        # Such a dict usually stands for a record, so the next one may have values of other types.
+        if remedy and type(data) is dict and {str}.issuperset(map(type, data)) and _is_plain_data_under_any(data):
+            remedy = ": add `type=dict` here, and give the subscribers a `type=` that has these fields, such as a model"
         raise SerializeError(f"the event was not published: data{error.path}: {error}{remedy}") from None

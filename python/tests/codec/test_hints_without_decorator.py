@@ -217,6 +217,30 @@ def test_without_a_hint_the_sender_refuses_and_shows_the_hint_that_works(client,
         assert proxy.give() == events.get(TIMEOUT).data == value
 
 
+def test_the_advice_for_a_patch_fits_the_next_patch_too(client):
+    patch = pydantic.create_model("Patch", name=(str | None, None), born=(dt.date | None, None))
+    topic, patches = f"plain-{uuid.uuid4()}", [{"born": DAY}, {"name": "bo", "born": DAY}, {"name": "bo"}]
+    for data in patches[:2]:
+        pytest.raises(pc.SerializeError, client.broadcast, topic, data).match("`type=dict`")
+    with client.subscribe(topic, type=patch) as events:
+        for data in patches:
+            client.broadcast(topic, data, type=dict)
+            assert events.get(TIMEOUT).data.model_dump(exclude_unset=True) == data
+
+
+@pytest.mark.parametrize("serializer", ["json", "msgpack"])
+@pytest.mark.parametrize(
+    ("value", "hint"), [((1, 2), "tuple[int, ...]"), ([(1, "a"), (2, "b")], "list[tuple[int, str]]")]
+)
+def test_the_advice_for_a_tuple_that_would_become_a_list_works(client, serializer, value, hint):
+    with hinted(client, NO_HINT, serializer=serializer) as (proxy, slot):
+        slot.append(value)
+        pytest.raises(pc.PyroError, proxy.give).match(f"a tuple as a list: add `-> {re.escape(hint)}`")
+    with hinted(client, eval(hint), serializer=serializer) as (proxy, slot):
+        proxy.take(value)
+        assert proxy.give() == value
+
+
 def test_a_value_that_also_contains_itself_gets_the_same_refusal(client):
     value = [Decimal(1)]
     value.append(value)
