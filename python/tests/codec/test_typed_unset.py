@@ -221,6 +221,48 @@ def test_a_scalar_from_a_factory_meets_the_constraints(service, wrong):
     pytest.raises(TypeError, service.argument, Limited, forged).match(rf"value\.{next(iter(wrong))}")
 
 
+def is_plain_name(name):
+    assert "/" not in name, "it has a slash"
+    return name
+
+
+def is_never_set(value):
+    raise ValueError("it cannot be set")
+
+
+def new_name():
+    return uuid.uuid4().hex
+
+
+@pytest.mark.parametrize("validator", [pydantic.AfterValidator, pydantic.BeforeValidator, pydantic.PlainValidator])
+@pytest.mark.parametrize("has_closed_field", [False, True])
+@pytest.mark.parametrize("with_class", [True, False])
+def test_a_validator_may_reject_what_claims_to_come_from_a_factory(service, validator, has_closed_field, with_class):
+    fields = {"folder": (Annotated[str, validator(is_plain_name)], Field(default_factory=new_name))}
+    if has_closed_field:
+        fields["id"] = Annotated[str, pydantic.AfterValidator(is_never_set)], Field(default_factory=new_name)
+    upload = pydantic.create_model("Upload", **fields, __config__={"frozen": True})
+
+    sent = upload()
+    got = service.argument(upload, sent, with_class)
+    assert (got, got.model_fields_set) == (sent, set())
+    forged = upload.model_construct(_fields_set=set(), folder="../etc")
+    pytest.raises(TypeError, service.argument, upload, forged, with_class).match(r"value\.folder: .*it has a slash")
+
+
+def test_a_validator_that_reads_wire_forms_may_reject_such_a_value_too(service):
+    def is_recent(text):
+        assert text.startswith("2"), "it is too old"
+        return text
+
+    hint = Annotated[dt.date, pydantic.BeforeValidator(is_recent)]
+    entry = pydantic.create_model("Entry", day=(hint, Field(default_factory=dt.date.today)))
+    sent = entry()
+    assert service.argument(entry, sent) == sent
+    forged = entry.model_construct(_fields_set=set(), day=dt.date(1999, 1, 1))
+    pytest.raises(TypeError, service.argument, entry, forged).match("too old")
+
+
 class Invoice(BaseModel):
     fees: list[int] = Field([], max_length=5)
     tags: typing.Sequence[str] = ("new",)

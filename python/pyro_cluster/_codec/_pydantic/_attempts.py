@@ -16,6 +16,7 @@ WITHOUT_GENERATED would also pass two records with the same id that a validator 
 counts only if CONTROL fails, which is CONVERTING with new values from the factories. If that succeeds, the validators
 do not mind that those fields are set, and have refused either the sender's values or only their wire form. If the errors
 name only wrong types, LOADED decides. It has the sender's values as objects, just as CONTROL had the new ones.
+The same holds if CONTROL fails only in other places, as at another field whose validator refuses every value.
 """
 
 from __future__ import annotations

@@ -5,7 +5,7 @@ sender's word, though, and a list that was changed in place is unset too. So the
 
     the value is              it must pass                 what arrives
     the default               nothing                      the default, with its hinted type
-    from a varying factory    the field's constraints      the sender's value
+    from a varying factory    what a new such value would  the sender's value
     anything else             all that a set field must    what the validators make of it
 
 In each case, the field counts as unset afterwards. HTTP callers cannot mark a field that they send as unset.
@@ -125,15 +125,20 @@ class UnsetFields:
     def generated_values(self, model: Model, data: dict[str, Any]) -> dict[str, Any]:
         """Return objects for the data from the sender's factories: the sender's own for LOADED, new ones for CONTROL.
 
-        A field with validators of its own keeps its value, since pydantic does not apply those to a default.
+        A field whose own code reads its input gets plain data, as it does from a sender.
         """
         unset = self._notes.unset(data) or ()
-        fields = [field for field in model.fields if field.name in unset and field.key in data and not field.runs_code]
-        return {
-            field.key: self._generated_value(field, data)
-            for field in fields
-            if field.factory and field.origin_of(data[field.key], self._reading) is Origin.FACTORY
-        }
+        values = {}
+        for field in model.fields:
+            is_generated = field.factory and field.name in unset and field.key in data
+            if not is_generated or field.origin_of(data[field.key], self._reading) is not Origin.FACTORY:
+                continue
+            if not (field.runs_code and (field.reads_input or field.shape.is_opaque)):
+                values[field.key] = self._generated_value(field, data)
+            elif self._attempt.is_control:
+                new_data = field.shape.dump(self._generated_value(field, data), Writing(DUMPER))
+                values[field.key] = in_lists_and_seconds(new_data)
+        return values
 
     def _generated_value(self, field: ModelField, data: dict[str, Any]) -> Any:
         if self._attempt.loads_generated:
@@ -155,7 +160,7 @@ class UnsetFields:
             return self._may_recreate and (model_may_fill_it or self._attempt.omits_generated)
         if self._attempt.omits_generated or (origin is Origin.DEFAULT and self._attempt.omits_all_defaults):
             return True
-        if origin is Origin.FACTORY and _may_be_encoded(model, field):
+        if origin is Origin.FACTORY and (field.runs_code or _may_be_encoded(model, field)):
             return False
         if field not in self._seen_by_other_code:
             self._seen_by_other_code[field] = self._is_seen_by_other_code(field)

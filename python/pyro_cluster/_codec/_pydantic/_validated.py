@@ -178,14 +178,14 @@ class Validated(Wrapper):
         except Exception as error:  # noqa: BLE001 - validators raise all kinds
             first_error = error
 
-        has_only_wrong_types = False
+        has_only_wrong_types, refused = False, set()
         if reading.notes.has_unset_fields:  # Otherwise this attempt is the same as the next.
             try:
                 return run(CONVERTING)
             except Renamed:
                 raise
             except Exception as error:  # noqa: BLE001
-                has_only_wrong_types = _refuses_only_types(error)
+                has_only_wrong_types, refused = _refuses_only_types(error), _places(error)
         try:
             value = run(WITHOUT_GENERATED)
         except Renamed:
@@ -196,7 +196,8 @@ class Validated(Wrapper):
                     return run(LAX)
             raise explained(first_error) from None
 
-        generated_may_be_set = reading.notes.has_unset_fields and _succeeds(lambda: run(CONTROL, may_recreate=False))
+        control = functools.partial(run, CONTROL, may_recreate=False)
+        generated_may_be_set = reading.notes.has_unset_fields and _passes_somewhere(control, refused)
         if not generated_may_be_set:
             return value
         # A validator that has refused the wire form of a value might not recognize it as an object.
@@ -297,11 +298,18 @@ def _refuses_only_types(error: Exception) -> bool:
     return bool(kinds) and all(kind.endswith("_type") or kind == "is_instance_of" for kind in kinds)
 
 
-def _succeeds(run: Callable[[], object]) -> bool:
+def _places(error: Exception) -> set[tuple[Any, ...]]:
+    """Return where a validator has refused a value."""
+    return {fault["loc"] for fault in details(error) if not fault["type"].endswith("_type")}
+
+
+def _passes_somewhere(run: Callable[[], object], refused: set[tuple[Any, ...]]) -> bool:
+    """Report whether an attempt succeeds, or at least passes one of the places where another was refused."""
     try:
         run()
-    except Exception:  # noqa: BLE001 - validators raise all kinds
-        return False
+    except Exception as error:  # noqa: BLE001 - validators raise all kinds
+        faults = details(error)
+        return bool(faults and refused - {fault["loc"] for fault in faults})
     return True
 
 
