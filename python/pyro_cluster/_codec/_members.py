@@ -15,6 +15,7 @@ from typing import Any
 from .._signatures import signature_of
 from . import _pydantic
 from ._forwarding import VARIABLE, ForwardingSignature, expanded, takes_args, warn_once
+from ._hidden_hints import check_hidden_hints
 from ._parameters import Method, Parameters, is_decorated, parameters_of_wrapper
 from ._places import NO_HINT, builtin_shape
 from ._shapes._leaves import is_leaf_of
@@ -100,13 +101,15 @@ def _as_scalar(hint: Any) -> Any:
 def _method_signature(cls: type, name: str, mode: Typing) -> Signature:
     function = getattr(cls, name)
     method = _method_of(cls, name, cls)
+    base = _overridden(cls, name, cls) if _forwards(method) else None
+    check_hidden_hints(cls, name, expanded(method, base) if base else method)
     if mode is Typing.STRICT and method.parameters and not method.hints:
         if isinstance(inspect.getattr_static(cls, name), functools.partialmethod):
             warn_once(cls, name, _HIDDEN_BY_PARTIAL)
         elif _forwards(method) and getattr(function, "__name__", name) != name:
             warn_once(cls, name, _HIDDEN_BY_DECORATOR)
 
-    if _forwards(method) and (base := _overridden(cls, name, cls)) and _says_more(base, method):
+    if base and _says_more(base, method):
         if takes_args(method.parameters):
             return ForwardingSignature(name, expanded(method, base), mode)
         method = expanded(method, base)

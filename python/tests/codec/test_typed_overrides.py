@@ -2,9 +2,11 @@
 
 import contextlib
 import dataclasses
+import datetime
 import functools
 import socket
 import uuid
+from collections.abc import Iterator
 from decimal import Decimal
 from typing import Any
 
@@ -151,6 +153,70 @@ def test_a_decorator_that_hides_the_hints_is_reported_once(caplog):
     assert "Hidden.total are neither converted nor checked" in warning
 
 
+def passing_on(method):
+    return functools.wraps(method)(lambda *args, **kwargs: method(*args, **kwargs))
+
+
+def hiding(method):
+    def wrapper(*args: Any, **kwargs: Any) -> Any:
+        return method(*args, **kwargs)
+
+    return wrapper
+
+
+@dataclasses.dataclass
+class Item:
+    name: str
+
+
+HIDERS = {
+    "decorator": (hiding, "functools.wraps"),
+    "two decorators": (lambda method: hiding(hiding(method)), "functools.wraps"),
+    "below a good one": (lambda method: passing_on(hiding(method)), "functools.wraps"),
+    "partialmethod": (functools.partialmethod, "def in place of partialmethod"),
+}
+
+
+def shop_with(decorate, argument, result):
+    def total(self, price: argument) -> result:
+        return price
+
+    return type("Hidden", (), {"total": decorate(total)})
+
+
+@pytest.mark.parametrize("hider", HIDERS)
+@pytest.mark.parametrize("mode", [pc.typed, lambda cls: cls], ids=["typed", "plain"])
+def test_a_hidden_hint_is_refused_only_if_its_values_would_change(remote, hider, mode):
+    hide, advice = HIDERS[hider]
+    hints = [(Decimal, int), (list[Item] | None, int), (int, datetime.date), (int, Iterator[Item])]
+    for argument, result in hints:
+        with pytest.raises(TypeError, match=rf"Hidden\.total: .*{advice}"):
+            remote(mode(shop_with(hide, argument, result)))
+    for hint in int, list[str], dict[str, float | None], PositiveInt, Any, socket.socket:
+        assert remote(mode(shop_with(hide, hint, hint)))(1) == 1
+    assert remote(pc.typed(False)(shop_with(hide, Decimal, Decimal)))(Decimal(1)) == "1"
+    assert remote(mode(shop_with(passing_on, Decimal, Decimal)))(Decimal(1)) == Decimal(1)
+
+
+def test_a_hidden_hint_does_not_count_if_another_applies(remote):
+    def parsing(method):
+        def wrapper(self, text: str) -> str:
+            return str(method(self, Decimal(text)))
+
+        return wrapper
+
+    def without_hints(method):
+        return lambda *args, **kwargs: method(*args, **kwargs)
+
+    class Inheriting(Shop):
+        @without_hints
+        def total(self, price: Decimal, count: int) -> Decimal:
+            return price * count
+
+    assert remote(shop_with(parsing, Decimal, Decimal))("2.5") == "2.5"
+    assert remote(Inheriting)(Decimal("2.50"), 2) == 5
+
+
 def test_it_takes_a_token_in_front():
     class Guarded(Shop):
         def total(self, *args):
@@ -229,10 +295,6 @@ def test_it_makes_a_first_argument_from_one_of_the_callers(remote):
     assert remote(Connecting)("host", "2") == "2"
 
 
-def passing_on(method):
-    return functools.wraps(method)(lambda *args, **kwargs: method(*args, **kwargs))
-
-
 class Adding(Shop):
     def total(self, price, notify=False, **kwargs):
         return super().total(price, **kwargs)
@@ -271,7 +333,10 @@ def test_two_servers_report_an_override_once(remote, caplog):
 
 def test_a_partialmethod_is_reported_once(remote, caplog):
     class Doubling(Shop):
-        double = functools.partialmethod(Shop.total, count=2)
+        def _times(self, unit: Decimal, number: int, count: int, fee: Decimal) -> int:
+            return number * count
+
+        double = functools.partialmethod(_times, Decimal(1), count=2, fee=Decimal(0))
 
     remote(Doubling)
     assert caplog.text.count("Doubling.double are neither converted nor checked") == 1
