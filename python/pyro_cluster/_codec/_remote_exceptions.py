@@ -28,6 +28,7 @@ from .._libraries import Libraries
 from .._signatures import signature_of
 from .._state._storing._graph import slots
 from . import _packed, _serpent, _values
+from ._exception_inputs import args_without_input, holds_input, with_readable_decode_errors
 from ._foreign import exceptions_in, has_foreign_objects, has_models, hides_parameters
 from ._hints import Hint
 from ._values import Serializer
@@ -73,12 +74,16 @@ def describe_for_batch(serializer: Serializer, error: BaseException, libraries: 
     data: dict[str, Any] = serializers.SerializerBase.class_to_dict(error)
     if data.get("__exception__"):
         data |= _own_parts(error, data, libraries, functools.partial(_sendable, serializer))
-    return data
+    return dict(with_readable_decode_errors(data, serializer.serializer_id))
 
 
 def _is_of_library(error: BaseException, libraries: Libraries) -> bool:
     """Pyro's errors belong to the protocol, and clients act on their attributes."""
     return type(error).__module__ != "Pyro5.errors" and libraries.define(type(error))
+
+
+def _has_private_parts(error: BaseException, libraries: Libraries) -> bool:
+    return holds_input(error) or _is_of_library(error, libraries)
 
 
 def _own_parts(error: BaseException, data: dict[str, Any], libraries: Libraries, select: _Select) -> dict[str, Any]:
@@ -89,6 +94,8 @@ def _own_parts(error: BaseException, data: dict[str, Any], libraries: Libraries,
             all_args = _arguments_in_message(error)
             all_attributes = {name: value for name, value in all_attributes.items() if name == _TRACEBACK}
         all_attributes = {**all_attributes, _LIBRARY: True}
+    elif holds_input(error):
+        all_args = args_without_input(error)
     attributes = {}
     for name, value in all_attributes.items():
         if (sent := _for_caller(value, libraries)) is not _STAYS:
@@ -115,9 +122,9 @@ def _arguments_in_message(error: BaseException) -> tuple[object, ...]:
 
 
 def _with_described_exceptions(value: object, libraries: Libraries) -> object:
-    """Describe the libraries' exceptions in lists, tuples and dicts. A serializer would write all their attributes."""
-    if isinstance(value, BaseException) and not isinstance(value, ExceptionGroup) and _is_of_library(value, libraries):
-        return _describe(value, libraries)
+    """Describe the exceptions with private parts in lists, tuples and dicts. A serializer would write them whole."""
+    if isinstance(value, BaseException) and not isinstance(value, ExceptionGroup):
+        return _describe(value, libraries) if _has_private_parts(value, libraries) else value
     if isinstance(value, dict):
         return {key: _with_described_exceptions(item, libraries) for key, item in value.items()}
     if isinstance(value, list | tuple):
@@ -129,13 +136,13 @@ def _with_described_exceptions(value: object, libraries: Libraries) -> object:
 def _for_caller(value: object, libraries: Libraries) -> object:
     """Return an exception's argument or attribute as the caller gets it, or _STAYS if it must not be sent."""
 
-    def has_library_exception(value: object) -> bool:
-        return any(_is_of_library(each, libraries) for each in exceptions_in(value))
+    def has_private_exception(value: object) -> bool:
+        return any(_has_private_parts(each, libraries) for each in exceptions_in(value))
 
-    if has_library_exception(value):
+    if has_private_exception(value):
         with contextlib.suppress(RecursionError):
             value = _with_described_exceptions(value, libraries)
-        if has_library_exception(value):  # It is inside a record, another exception or a cycle.
+        if has_private_exception(value):  # It is inside a record, another exception or a cycle.
             return _STAYS
     if has_foreign_objects(value):
         return _STAYS
@@ -175,6 +182,7 @@ def _encode(serializer: Serializer, described: object, server: str | None, typed
             return _encode(serializer, dict(described), server, typed=False)
         # This converts values that the serializer has refused, such as UUIDs as keys.
         described = Hint.of(Any, "exception").dump(described, serializer.serializer_id)
+    described = with_readable_decode_errors(described, serializer.serializer_id)
     if server and isinstance(described, dict):
         described["server"] = server
     if isinstance(described, dict) and "slots" in described:

@@ -16,6 +16,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from typing import Any
 
 from .._errors import PyroError
+from ._exception_inputs import safe_repr
 from ._hints import Hint
 from ._shapes._shape import Role
 from ._values import SERPENT
@@ -105,4 +106,4 @@ class Result:
         except TypeError as error:  # The caller would take a TypeError for a wrong argument.
             raise PyroError(f"{self._member} ran, but cannot return its {error}") from None
         except Exception as error:  # For example, a row's lazy attribute raises after its session has ended.
-            raise PyroError(f"{self._member} ran, but reading its result raised {error!r}") from error
+            raise PyroError(f"{self._member} ran, but reading its result raised {safe_repr(error)}") from error

@@ -16,6 +16,10 @@ from ._serpent_cost import DECODER, SMALL
 from ._subclasses import CONTENT_OF, check_attributes, lost_content
 
 
+class LiteralBytes(bytes):
+    """Bytes that are written as a literal. Stock Pyro5 reads that as bytes, and serpent's usual form as a dict."""
+
+
 class _Writer(serpent.Serializer):  # type: ignore[misc]
     def ser_builtins_float(self, value: float, out: list[str], level: int) -> None:
         # The repr of a subclass, such as numpy.float64, need not be a literal.
@@ -35,10 +39,13 @@ class _Writer(serpent.Serializer):  # type: ignore[misc]
     def ser_empty_set(self, value: object, out: list[str], level: int) -> None:
         out.append("set()")
 
+    def ser_literal_bytes(self, value: bytes, out: list[str], level: int) -> None:
+        out.append(repr(bytes(value)))
+
     # Serpent looks here only after the converters that are registered with it.
     dispatch = (
         serpent.Serializer.dispatch
-        | {float: ser_builtins_float, object: ser_instance, EmptySet: ser_empty_set}
+        | {float: ser_builtins_float, object: ser_instance, EmptySet: ser_empty_set, LiteralBytes: ser_literal_bytes}
         | dict.fromkeys(CONTENT_OF, ser_subclass)
     )
 

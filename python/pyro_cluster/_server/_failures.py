@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import sys
 from collections.abc import Mapping
 from types import TracebackType
 from typing import Any
@@ -11,6 +12,7 @@ from Pyro5 import config, errors, protocol, serializers
 from Pyro5.callcontext import current_context
 
 from .._codec import _annotations, _codes, _remote_exceptions
+from .._codec._exception_inputs import traceback_lines
 from .._libraries import Libraries
 from ._capacity import Overloaded, Pushback, ShuttingDown, Stalled
 from ._connection import reply_to
@@ -96,7 +98,12 @@ def from_the_method(error: Exception) -> TracebackType | None:
 
 
 def with_traceback(error: Exception) -> Exception:
-    vars(error)["_pyroTraceback"] = errors.format_traceback(detailed=config.DETAILED_TRACEBACK)
+    handled = sys.exception()
+    if handled is None or config.DETAILED_TRACEBACK:
+        lines = errors.format_traceback(detailed=config.DETAILED_TRACEBACK)
+    else:
+        lines = traceback_lines(handled)
+    vars(error)["_pyroTraceback"] = lines
     return error
 
 

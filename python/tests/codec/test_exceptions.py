@@ -1,13 +1,18 @@
 """A method's exception arrives as itself, with the server's frames."""
 
+import base64
 import collections
+import contextlib
 import dataclasses
+import http.client
 import io
+import json
 import pathlib
 import pickle
 import traceback
 import types
 import urllib.error
+import urllib.parse
 import uuid
 from decimal import Decimal
 
@@ -269,3 +274,71 @@ def test_a_container_may_hide_a_foreign_object(plans):
 
 def test_an_exception_that_wraps_another_prints_its_message(plans):
     assert str(pytest.raises(RuntimeError, plans.wrap).value) == "no number"
+
+
+SETTINGS = "password = hunter2  # café au lait"
+READERS = {
+    "decode": lambda: SETTINGS.encode("latin-1").decode(),
+    "encode": lambda: SETTINGS.encode("ascii"),
+    "encode several": lambda: f"{SETTINGS}éé".replace("café", "").encode("ascii"),
+    "parse": lambda: compile(f"{SETTINGS[:18]} ?", "settings.py", "exec"),
+    "indent": lambda: compile(f" {SETTINGS}", "settings.py", "exec"),
+}
+
+
+class Reader:
+    def read(self, how: str) -> None:
+        READERS[how]()
+
+    def wrap(self, how: str, place: str) -> None:
+        try:
+            READERS[how]()
+        except (UnicodeError, SyntaxError) as error:
+            wrapped = {"argument": RuntimeError(error), "group": ExceptionGroup("one", [error])}
+            outer = wrapped.get(place, RuntimeError("unreadable"))
+            outer.reasons = [error]
+            raise outer from error
+
+    def lazy(self, how: str) -> Line:
+        return type("Row", (), {"sku": property(lambda row: READERS[how]())})()
+
+
+@pytest.fixture(scope="module")
+def reader(shared_cluster):
+    with pc.Server(f"http.{uuid.uuid4()}", Reader(), cluster=shared_cluster.address) as server:
+        assert server.ready.wait(60)
+        yield server
+
+
+def shows_the_input(value):
+    encoded = base64.b64encode(SETTINGS.encode()[:18]).decode()
+    text = repr((value.args, vars(value)) if isinstance(value, Exception) else value)
+    return "hunter2" in text or encoded in text
+
+
+@pytest.mark.parametrize("how", READERS)
+@pytest.mark.parametrize("serializer", ["serpent", "msgpack", "marshal", "json"])
+def test_a_built_in_exception_arrives_without_its_input(shared_cluster, reader, how, serializer):
+    local = pytest.raises((UnicodeError, SyntaxError), READERS[how])
+    with pc.connect(shared_cluster.address, timeout=60) as cluster, Pyro5.api.Proxy(reader.uri) as stock:
+        proxy, stock._pyroSerializer = cluster.proxy(reader.name, serializer=serializer), serializer
+        for caller in proxy, stock:
+            error = pytest.raises((UnicodeError, SyntaxError), caller.read, how).value
+            assert not shows_the_input(error)
+            lacks_bytes = (serializer, how) == ("json", "decode")
+            assert isinstance(error, UnicodeError if lacks_bytes else local.type) and str(error) == str(local.value)
+        for place in "argument", "group", "cause":
+            assert not shows_the_input(pytest.raises((RuntimeError, ExceptionGroup), proxy.wrap, how, place).value)
+        assert not shows_the_input(pytest.raises(pc.PyroError, proxy.lazy, how).value)
+
+
+@pytest.mark.parametrize("how", READERS)
+def test_the_gateway_shows_such_an_exception_without_its_input(shared_cluster, reader, how):
+    local = pytest.raises((UnicodeError, SyntaxError), READERS[how])
+    host, port = shared_cluster.addresses[0].split(":")
+    with contextlib.closing(http.client.HTTPConnection(host, int(port) + 3, timeout=60)) as gateway:
+        gateway.request("GET", f"/pyro/{reader.name}/read?how={urllib.parse.quote(how)}")
+        body = json.load(gateway.getresponse())
+    assert not shows_the_input(body)
+    assert body["__class__"] == f"builtins.{'UnicodeError' if how == 'decode' else local.type.__name__}"
+    assert (getattr(local.value, "reason", None) or local.value.msg) in str(body["args"])
