@@ -31,6 +31,8 @@ type Node struct {
 	self   peer
 	opened time.Time
 
+	isJustRestored bool // read before raft starts, since its first election uses the seed
+
 	disk      *storage.Disk
 	data      storage.DirSize
 	machine   *machine
@@ -105,6 +107,7 @@ func (n *Node) open(ctx context.Context) (err error) {
 	}); err != nil {
 		return err
 	}
+	n.isJustRestored = n.disk.IsUnusedSeed()
 	dir := n.disk.Dir
 	n.self = peer{dir.Identity().ID, n.port.Advertise}
 	n.machine = newMachine(n.fail, n.applied)
@@ -498,8 +501,8 @@ func (n *Node) ID() string { return n.self.ID }
 // it is known before the log has been replayed.
 func (n *Node) ClusterID() string { return n.disk.Dir.Identity().Cluster }
 
-// IsRestored reports whether [Restore] has made this node's data directory.
-func (n *Node) IsRestored() bool { return n.disk.Dir.Identity().Restored }
+// IsJustRestored reports whether this is the node's first start since [Restore] or [Recover] made its data directory.
+func (n *Node) IsJustRestored() bool { return n.isJustRestored }
 
 // Address returns the address at which other nodes reach this one.
 func (n *Node) Address() string { return n.self.Address }

@@ -64,7 +64,7 @@ const firstStartTimeout = time.Second
 // cluster at [Options].Join.  Clients that know both would take them for one.  Later starts do not
 // check, since a node of the old cluster that comes back must not keep this one down.
 func (n *Node) checkFirstStart(ctx context.Context) error {
-	if !n.disk.IsUnusedSeed() {
+	if !n.isJustRestored {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, firstStartTimeout)

@@ -18,6 +18,13 @@ import (
 // aclCommitTimeout bounds one attempt to commit the configured ACL.
 const aclCommitTimeout = 5 * time.Second
 
+// aclShareTimeout bounds one attempt of shareACL.  It is short because the monitor's round waits for it.
+const aclShareTimeout = time.Second
+
+// configuredACLDocument names the [fsm.Document] with the nodes' latest configured ACL.  It outlasts the rules that a
+// client sets, so that a new node can tell an edited file from one that the client has overruled.
+const configuredACLDocument = "configured-acl"
+
 // aclActorPrefix begins the actor of an ACL that a node has committed.
 const aclActorPrefix = "node "
 
@@ -41,28 +48,44 @@ func (c *Config) checkACL() error {
 	return nil
 }
 
-// openACLRecord reads the record, and begins one if its first text is already known.  That cannot wait
-// until the node is ready, because a start that is interrupted would leave a directory that is not new.
-func (n *Node) openACLRecord(isNew, isRestored bool) {
+// openACLRecord reads the record, and begins one if any configured ACL is a change.  That cannot wait until
+// the node is ready, because only the first start of a restored node knows that its ACL is that of a backup.
+func (n *Node) openACLRecord(isJustRestored bool) {
 	n.aclRecord = readACLRecord(n.cfg.DataDir, n.log)
-	_, exists := n.aclRecord.get()
-	switch {
-	case exists:
-	case isNew: // the ACL of a cluster that it joins may be newer than its own
-		n.aclRecord.set(n.cfg.ACL)
-	case isRestored, n.cfg.ACL == "": // any configured ACL is a change; that of a backup is older
+	if _, exists := n.aclRecord.get(); !exists && (isJustRestored || n.cfg.ACL == "") {
 		n.aclRecord.set("")
 	}
 }
 
-// isACLChanged reports whether the configured ACL is a newer decision than the one in force.
-func (n *Node) isACLChanged(inForce *fsm.Document) bool {
+// isACLChanged reports whether the configured ACL differs from the previous one, and so is a newer decision
+// than the ACL in force.  A node with an empty directory has no previous one, and takes that of the other nodes.
+func (n *Node) isACLChanged(view *fsm.View, inForce *fsm.Document) bool {
 	if last, exists := n.aclRecord.get(); exists {
 		return last == "" || !sameRules(last, n.cfg.ACL)
 	}
-	// Stored data: up to release 0.10 a node kept no record, and committed its ACL at each start.  So other
-	// rules from a node mean that the file was edited, whereas those of a client may be a revocation.
-	return strings.HasPrefix(inForce.Actor, aclActorPrefix)
+	if strings.HasPrefix(inForce.Actor, aclActorPrefix) {
+		return !sameRules(inForce.Text, n.cfg.ACL)
+	}
+	// Stored data: up to release 0.10 there was no such document.  The client's rules may be a revocation, so they stay.
+	last, exists := view.Document(configuredACLDocument)
+	return exists && !sameRules(last.Text, n.cfg.ACL)
+}
+
+// shareACL stores a configured ACL in configuredACLDocument, if it is in force or the document is missing.
+// It only logs a failure, since a cluster with full disks must still serve, and aclDiffers tries again.
+func (n *Node) shareACL(text string) {
+	raft := n.raft.Load()
+	if last, exists := raft.LocalView().Document(configuredACLDocument); exists {
+		if inForce, _ := n.rules(); sameRules(last.Text, text) || !sameRules(inForce, text) {
+			return
+		}
+	}
+	ctx, cancel := context.WithTimeout(n.aborted, aclShareTimeout)
+	defer cancel()
+	r, err := raft.Apply(ctx, fsm.Command{Kind: fsm.KindPutDocument, Name: configuredACLDocument, Settings: text, Actor: aclActorPrefix + n.Addr()})
+	if err != nil || r.Code != fsm.OK {
+		n.log.Debug("share the configured ACL", "error", err, "code", r.Code)
+	}
 }
 
 // installACL retries until commitACL succeeds.  Until then the node is unready and
@@ -73,6 +96,7 @@ func (n *Node) installACL(ctx context.Context) {
 		err := n.commitACL(ctx)
 		if err == nil {
 			n.aclRecord.set(n.cfg.ACL)
+			n.shareACL(n.cfg.ACL)
 			n.aclPending.Store(false)
 			return
 		}
@@ -96,7 +120,7 @@ func (n *Node) commitACL(ctx context.Context) error {
 	if hadACL && before.Text == n.cfg.ACL {
 		return nil
 	}
-	if hadACL && !n.isACLChanged(before) {
+	if hadACL && !n.isACLChanged(view, before) {
 		if !sameRules(before.Text, n.cfg.ACL) {
 			n.log.Warn("the cluster's ACL stays in force, and differs from the configured one, which has not changed", "set-by", before.Actor)
 		}
@@ -136,8 +160,10 @@ func (n *Node) aclDiffers() (differs bool, err error) {
 		// Another node or a client has applied an edited file.  If this node's next start took it for a
 		// change, it would undo any revocation that comes in between.
 		n.aclRecord.set(next.ACL)
+		n.shareACL(next.ACL)
 		return false, nil
 	}
+	n.shareACL(n.cfg.ACL)
 	return true, next.checkACL()
 }
 

@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/backups"
 	"github.com/pyro-cluster/pyro-cluster/core"
 )
 
@@ -69,13 +68,35 @@ func TestRestartCommitsOnlyAChangedACL(t *testing.T) {
 	}
 }
 
-func TestJoiningNodeKeepsTheACL(t *testing.T) {
+// A node with an empty directory takes the place of a restart where machines are replaced.
+func TestJoiningNodeCommitsOnlyAChangedACL(t *testing.T) {
 	t.Parallel()
+	for _, tt := range []struct {
+		name            string
+		set, next, want string // a client sets the first, if any, and then a node joins with the second
+	}{
+		{name: "edit", next: withoutJoe, want: withoutJoe},
+		{name: "revocation", set: withoutJoe, next: withJoe, want: withoutJoe},
+		{name: "edit after a client's change", set: withAnn, next: withoutJoe, want: withoutJoe},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Parallel()
+			cfg := single(t)
+			cfg.ACL = withJoe
+			first := startNode(t, cfg)
+			if tt.set != "" {
+				setACL(t, first, tt.set)
+			}
+			wantACL(t, joinWithACL(t, first, tt.next), tt.want)
+		})
+	}
+}
+
+func joinWithACL(t *testing.T, first *Node, text string) *Node {
+	t.Helper()
 	cfg := single(t)
-	cfg.ACL = withoutJoe
-	first := startNode(t, cfg)
-	cfg.DataDir, cfg.Expect, cfg.Join, cfg.ACL = t.TempDir(), 0, []string{first.RaftAddr()}, withJoe
-	wantACL(t, startNode(t, cfg), withoutJoe)
+	cfg.Expect, cfg.Join, cfg.ACL = 0, []string{first.RaftAddr()}, text
+	return startNode(t, cfg)
 }
 
 // An edit that is already in force is no news at the next start.
@@ -99,7 +120,9 @@ func TestAppliedEditDoesNotUndoALaterRevocation(t *testing.T) {
 	setACL(t, n, withoutJoe)
 	n.Close()
 	cfg.ACL = withJoe
-	wantACL(t, startNode(t, cfg), withoutJoe)
+	n = startNode(t, cfg)
+	wantACL(t, n, withoutJoe)
+	wantACL(t, joinWithACL(t, n, withJoe), withoutJoe)
 }
 
 // That is the way into a backup whose ACL admits nobody who is at hand.
@@ -107,18 +130,14 @@ func TestRestoredNodeCommitsItsACL(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, single(t))
 	setACL(t, n, withJoe)
-	backup, err := backupOf(t.Context(), n.raft.Load(), true)
-	check(t, err)
-	defer backup.Release()
-	file, err := os.Create(filepath.Join(t.TempDir(), "backup"))
-	check(t, err)
-	_, err = backup.WriteTo(file)
-	check(t, err)
-	check(t, file.Close())
-
-	cfg := single(t)
+	cfg := restoredCopyOf(t, n)
 	cfg.ACL = withAnn
-	_, _, err = backups.Restore(file.Name(), cfg.DataDir)
-	check(t, err)
-	wantACL(t, startNode(t, cfg), withAnn)
+	n = startNode(t, cfg)
+	wantACL(t, n, withAnn)
+
+	// Only the first start does that, even if the node has no record because it ran release 0.10.
+	setACL(t, n, withoutJoe)
+	n.Close()
+	check(t, os.Remove(filepath.Join(cfg.DataDir, aclRecordFile)))
+	wantACL(t, startNode(t, cfg), withoutJoe)
 }

@@ -6,12 +6,14 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
 	"go.uber.org/goleak"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster"
+	"github.com/pyro-cluster/pyro-cluster/cluster/backups"
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
@@ -109,4 +111,22 @@ func serveUntilEnd(t *testing.T, d *core.Daemon) {
 		d.Close()
 		<-served
 	})
+}
+
+// restoredCopyOf restores a backup of n, and returns the configuration of the new node.
+func restoredCopyOf(t *testing.T, n *Node) Config {
+	t.Helper()
+	backup, err := backupOf(t.Context(), n.raft.Load(), true)
+	check(t, err)
+	defer backup.Release()
+	file, err := os.Create(filepath.Join(t.TempDir(), "backup"))
+	check(t, err)
+	_, err = backup.WriteTo(file)
+	check(t, err)
+	check(t, file.Close())
+
+	cfg := single(t)
+	_, _, err = backups.Restore(file.Name(), cfg.DataDir)
+	check(t, err)
+	return cfg
 }

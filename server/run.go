@@ -43,7 +43,6 @@ type services struct {
 }
 
 func (n *Node) run(ctx context.Context) error {
-	isNew := !n.cfg.hasData() // first, since the audit log may be in the data directory
 	if err := n.openAudit(); err != nil {
 		return err
 	}
@@ -71,7 +70,7 @@ func (n *Node) run(ctx context.Context) error {
 		return listenError(err, fieldRaftPort)
 	}
 	defer raft.Close()
-	n.openACLRecord(isNew, raft.IsRestored())
+	n.openACLRecord(raft.IsJustRestored())
 	n.raft.Store(raft)
 	if n.audit != nil {
 		n.auditChanges.Flush()
