@@ -45,8 +45,8 @@
 // with ".snapshots", its first topic counts as that of the shorter name, so its replicas need register,
 // publish, subscribe and remove for that topic.
 //
-// The permission to register a group also covers the locks that its members need: those of a handover in an
-// active/standby group, and the lock NAME.members, under which sidecars take turns at joining.  Asking a
+// Register for both NAME and NAME.members implies the lock NAME.members, under which sidecars take turns at
+// joining.  For the locks of a handover in an active/standby group, register for the group is enough.  Asking a
 // member's Pyro.Daemon about its objects through the router needs lookup for all names.
 //
 // Deny rules ("may not") take precedence over allow rules ("may") and over what those imply.  What no

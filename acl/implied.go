@@ -1,11 +1,18 @@
 package acl
 
-import "github.com/pyro-cluster/pyro-cluster/internal/base/protocol/topicrules"
+import (
+	"strings"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/namerules"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/topicrules"
+)
 
 // This file has what register:NAME implies, so that a replica needs no other permission.  Its
 // functions are for actions about which no rule says anything, so deny rules win.
 
 // decideImplied allows the lookup of a name, and the use of its object's topics, to whoever may register it.
+// It allows the lock of an object's sidecars to whoever may register both the object and their group, as a
+// sidecar that creates the object does.
 func (r *Rules) decideImplied(c Caller, do Action, name string) Decision {
 	switch do {
 	case Lookup:
@@ -13,6 +20,10 @@ func (r *Rules) decideImplied(c Caller, do Action, name string) Decision {
 	case Publish, Subscribe:
 		if object, ok := topicrules.Owner(name); ok {
 			return r.decideAsServer(c, object)
+		}
+	case Lock:
+		if object, ok := strings.CutSuffix(name, namerules.SidecarGroupSuffix); ok && r.decideAsServer(c, object).Allowed {
+			return r.decideAsServer(c, name)
 		}
 	}
 	return Decision{}

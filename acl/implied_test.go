@@ -16,6 +16,9 @@ func TestRegisterImpliesWhatAReplicaNeeds(t *testing.T) {
   - {who: branches, may: "register:bank.*", may not: "register:bank.us"}
   - {who: every, may: register}
   - {who: closed, may: register, may not: ["lookup:vault", "publish:replica.*", "subscribe:replica.*"]}
+  - {who: sidecar, may: "register:bank*"}
+  - {who: member, may: "register:bank.members"}
+  - {who: lockless, may: all, may not: lock}
 `)
 	for _, tt := range []struct{ who, allowed, denied string }{
 		{
@@ -29,6 +32,9 @@ func TestRegisterImpliesWhatAReplicaNeeds(t *testing.T) {
 		{"branches", "lookup:bank.eu publish:replica.bank.eu.snapshots", "lookup:bank.us lookup:bank.* publish:replica.bank.us subscribe:replica.bank.snapshots"},
 		{"every", "lookup:* subscribe:replica.bank", "subscribe:* subscribe:replica.* subscribe:replica. subscribe:replica.^1 publish:prices"},
 		{"closed", "lookup:bank register:vault", "lookup:vault publish:replica.bank subscribe:replica.bank.snapshots"},
+		{"sidecar", "lock:bank.members", "lock:bank lock:bank.fees lock:other.members"},
+		{"member", "register:bank.members", "lock:bank.members"},
+		{"lockless", "register:club.members", "lock:club.members"},
 	} {
 		for want, actions := range map[bool]string{true: tt.allowed, false: tt.denied} {
 			for action := range strings.FieldsSeq(actions) {

@@ -297,7 +297,7 @@ func (d Decision) String() string {
 	case d.Line == 0:
 		return "no rule allows it"
 	case d.Implied:
-		return fmt.Sprintf("line %d: may %s, which implies the lookup of that name and the use of its replicas' topics", d.Line, d.Permission)
+		return fmt.Sprintf("line %d: may %s, which implies the lookup of that name, and the use of its replicas' topics and its sidecars' lock", d.Line, d.Permission)
 	case d.Allowed:
 		return fmt.Sprintf("line %d: may %s", d.Line, d.Permission)
 	}

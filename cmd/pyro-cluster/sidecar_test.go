@@ -201,3 +201,25 @@ func TestSidecarUsage(t *testing.T) {
 		}
 	}
 }
+
+// Without the lock, two sidecars could create the object at once, and one server's data would be overwritten.
+func TestSidecarNeedsItsLockToCreateTheObject(t *testing.T) {
+	t.Parallel()
+	tier.Long(t)
+	ns := startAlone(t)
+	setRules := func(more string) {
+		rules := `rules: [{who: anyone, may: [admin, "register:bank*", "lookup:bank*"]` + more + `}]`
+		must(t, "acl", "set", savedFile(t, "rules.yaml", rules), "--ns", ns, "--timeout=1m")
+	}
+	setRules(", may not: lock")
+	first := startSidecar(t, ns, "--state=get_state,set_state")
+	first.startServer()
+	first.await("may not lock:bank.members")
+	setRules("")
+	first.await("200 ok")
+
+	setRules(", may not: lock")
+	second := startSidecar(t, ns, "--state=get_state,set_state")
+	second.startServer()
+	second.await("200 ok")
+}

@@ -3,10 +3,8 @@ package nameserver
 import (
 	"context"
 	"errors"
-	"strings"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/namerules"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
@@ -69,18 +67,10 @@ func (r authorizer) visibleNames(ctx context.Context) (func(name string) bool, e
 	return func(name string) bool { return name == protocol.ObjectID || allowed(name) }, nil
 }
 
-// groupOfLock returns the group whose members need a lock, to hand over or to take turns at joining.
-func groupOfLock(name string) (group string, ok bool) {
-	if group, isMark := protocol.GroupOfActiveMark(name); isMark {
-		return group, true
-	}
-	return name, strings.HasSuffix(name, namerules.SidecarGroupSuffix)
-}
-
 // checkLock returns nil if the caller may use a lock.  Whoever may join a group may also use the locks
-// that its members need.
+// by which its members hand over.
 func (r authorizer) checkLock(ctx context.Context, name string) error {
-	if _, isOfGroup := groupOfLock(name); isOfGroup {
+	if _, isMark := protocol.GroupOfActiveMark(name); isMark {
 		if mayUse, err := r.usableLocks(ctx); err != nil || mayUse(name) {
 			return err
 		}
@@ -99,8 +89,8 @@ func (r authorizer) usableLocks(ctx context.Context) (func(name string) bool, er
 		return nil, err
 	}
 	return func(name string) bool {
-		group, isOfGroup := groupOfLock(name)
-		return mayLock(name) || (isOfGroup && mayRegister(group))
+		group, isMark := protocol.GroupOfActiveMark(name)
+		return mayLock(name) || (isMark && mayRegister(group))
 	}, nil
 }
 

@@ -82,19 +82,6 @@ func TestActiveMarksGoWithTheGroup(t *testing.T) {
 	s.must(t, "revoke", lease)
 }
 
-// Sidecars that start together take turns under this lock, or one could overwrite the data of another's server.
-func TestSidecarsLockGoesWithTheGroup(t *testing.T) {
-	t.Parallel()
-	s := newSubjectWith(ServerOptions{URI: ownURI, Guard: &namingtest.Guard{"register:bank", "register:bank.members"}})
-	lease := s.must(t, "grant", 10.0).(string)
-	s.must(t, "lock", "bank.members", lease)
-	for _, lock := range []string{"other.members", "bank"} {
-		if _, err := s.call(t, "lock", lock, lease); !errors.Is(err, python.PermissionError) {
-			t.Errorf("lock %s: got %v, want a PermissionError", lock, err)
-		}
-	}
-}
-
 // TestRulesUnknown: who asks for a list, or for changes, is sent to another node.  An empty answer
 // would mean that there is nothing, and a watch would go on after the changes that it did not get.
 func TestRulesUnknown(t *testing.T) {

@@ -1,6 +1,7 @@
 package sidecar
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -40,8 +41,14 @@ func (s *Sidecar) joinObject(ctx context.Context, meta core.Metadata) error {
 			defer cancel()
 			lock.Unlock(ctx) // if this fails, the lock's lease expires
 		}()
-	case !errors.Is(err, python.PermissionError): // nodes of 0.10 deny the lock to those who may only register
+	case !errors.Is(err, python.PermissionError):
 		return err
+	default:
+		// A deny rule takes the lock away, and nodes of 0.10 grant it only by name.  Once the object exists,
+		// no sidecar's check depends on another's, so they need not take turns.
+		if _, exists, failed := s.Object.SeedSize(); failed != nil || !exists {
+			return cmp.Or(failed, fmt.Errorf("the sidecar needs a lock to create the object, so allow lock:%s in the ACL: %w", s.Group, err))
+		}
 	}
 	if slices.Contains(meta.Methods, s.Get) { // Ensure reports a missing method
 		if err := s.checkState(ctx); err != nil && !s.Overwrite {
