@@ -10,12 +10,16 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/cluster/backups"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/events/broker"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
 // admin adapts the Raft node to the administration API of the name server and of the web UI.
-type admin struct{ cluster.Gated }
+type admin struct {
+	cluster.Gated
+	events *broker.Broker
+}
 
 func (a admin) Nodes(ctx context.Context) ([]naming.NodeInfo, error) {
 	members, err := a.Members(ctx)
@@ -50,8 +54,13 @@ func (a admin) TransferLeadership(ctx context.Context, to string) error {
 	return adminError(a.Gated.TransferLeadership(ctx, a.idOf(ctx, to)))
 }
 
+// RemoveNode first lets a running node finish the events of its listeners, as it would at a graceful stop.
 func (a admin) RemoveNode(ctx context.Context, id string) error {
-	return adminError(a.RemoveMember(ctx, a.idOf(ctx, id)))
+	id = a.idOf(ctx, id)
+	if err := a.events.Vacate(ctx, id); err != nil {
+		return adminError(err)
+	}
+	return adminError(a.RemoveMember(ctx, id))
 }
 
 func (a admin) Backup(ctx context.Context, events bool) (io.WriterTo, error) {
@@ -155,6 +164,8 @@ func adminError(err error) error {
 	switch {
 	case errors.Is(err, cluster.ErrUnknownNode):
 		return naming.ErrUnknownNode
+	case errors.Is(err, broker.ErrBacklog):
+		return python.ConnectionClosedError.New("%v; repeat the removal, or stop that node first", err) // the client retries
 	case errors.Is(err, cluster.ErrNoLeader), errors.Is(err, cluster.ErrUnknownOutcome):
 		return python.ConnectionClosedError.New("%v", err) // the client retries at another node
 	}

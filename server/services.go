@@ -47,7 +47,7 @@ func (n *Node) serveClients(ctx context.Context, group *services) error {
 	if err := n.openGateway(routed); err != nil {
 		return err
 	}
-	adminServant := nameserver.AdminServant(n.names.Guarded(operator{admin{raft.Gated()}, n}))
+	adminServant := nameserver.AdminServant(n.names.Guarded(operator{admin{raft.Gated(), n.events}, n}))
 	adminServant.Methods = append(adminServant.Methods, nameserver.IdentifyMethod(n.policy.Identify))
 	adminServant.Methods = append(adminServant.Methods, n.drainMethods()...)
 	adminServant.Methods = append(adminServant.Methods, n.guardMethods()...)
@@ -83,7 +83,7 @@ func (n *Node) startBackground(ctx context.Context, group *services) {
 	group.Go(func() { n.policy.ExpelRevoked(ctx, n.daemon) })
 	group.Go(func() { n.shareStats(ctx) })
 	group.Go(func() { n.pollReady(ctx) })
-	group.Go(func() { n.ui.Run(ctx, admin{gated}) })
+	group.Go(func() { n.ui.Run(ctx, admin{gated, n.events}) })
 	group.Go(func() { n.events.Run(ctx, gated) })
 	group.Go(func() { n.conductor.Run(ctx, gated) })
 	group.Go(func() { n.monitor.Run(ctx, raft) })

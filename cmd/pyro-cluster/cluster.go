@@ -102,17 +102,21 @@ func newClusterRemove(e *env.Env) *cobra.Command {
 		Long: `remove removes a node from the cluster. NODE is a host, a name or an id. If the node is running, it stops. Its id is never
 accepted again, so it can only rejoin with an empty data directory. The removal is refused if the cluster would lose its quorum.
 
-The removal does not wait for stock Pyro listeners. Those of a running node lose the events that it has queued, and another node
-calls them after 5 s. To let the node finish those events, stop it first.`,
+A running node first hands its stock Pyro listeners over, and delivers the events that it has queued for them. If that takes
+longer than --timeout, repeat the command.`,
 		Example: "  pyro-cluster cluster remove n-7e537397",
 		Args:    env.Exactly("NODE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return e.WithClient(cmd, func(ctx context.Context, c *naming.Client) error {
+			err := e.WithClient(cmd, func(ctx context.Context, c *naming.Client) error {
 				if err := c.RemoveNode(ctx, args[0]); err != nil {
 					return err
 				}
 				return e.Print(cmd.OutOrStdout(), map[string]string{"removed": args[0]}, func(w io.Writer) { escape.Fprintf(w, "removed %s\n", args[0]) })
 			})
+			if f, ok := errors.AsType[*env.Failure](err); ok && errors.Is(err, context.DeadlineExceeded) {
+				f.Hint += ".  The removal also waits while the node delivers queued events to listeners, so repeat it, or stop that node first"
+			}
+			return err
 		},
 	}
 }

@@ -121,6 +121,9 @@ func (b *Broker) Message(ctx context.Context, from string, body []byte) ([]byte,
 	if len(body) == 1 && body[0] == stoppingRequest {
 		return varint.AppendBool(nil, b.callbacks.draining.Load()), nil
 	}
+	if len(body) == 1 && body[0] == backlogRequest {
+		return varint.AppendBool(nil, b.isRunning() && b.callbacks.hasBacklog(ctx)), nil
+	}
 	if len(body) > 0 && (body[0] == askHasWork || body[0] == askMayFinish || body[0] == askPosition) {
 		return b.callbacks.receiveQuestion(ctx, from, body)
 	}
