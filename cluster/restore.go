@@ -74,7 +74,7 @@ func (n *Node) checkFirstStart(ctx context.Context) error {
 		return nil
 	}
 	return fmt.Errorf("%w: this restored or recovered node would serve as a second cluster beside the node at %s.  "+
-		"For a trial, give an empty --join=.  Otherwise stop that node, start this one, and then let that one join with an empty data directory.  "+
+		"For a trial, give --trial and an empty --join=.  Otherwise stop that node, start this one, and then let that one join with an empty data directory.  "+
 		"To keep that cluster instead, empty the data directory of this node",
 		ErrWrongCluster, strings.Join(foreign, " and the node at "))
 }

@@ -70,6 +70,10 @@ type Config struct {
 	// can go back to the previous release.  Features that need the newer format stay off until no node
 	// sets it.  A format below 9 still rises to 9, and a new cluster begins with the newest.
 	HoldFormat bool
+	// Trial keeps the node from connecting to any listener or stock worker.  It is for a restored or recovered
+	// copy that runs beside the live cluster, whose workers would otherwise get the copy's pending jobs again.
+	// Join must be empty.
+	Trial bool
 	// QuorumWait is how long a graceful shutdown may wait until the other nodes have a quorum without
 	// this one.  It does not wait if all running nodes are shutting down, or if there are fewer than
 	// three voters.  A node whose host name has got a new IP address counts only after 35 s, when DNS

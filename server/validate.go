@@ -106,6 +106,9 @@ func (c *Config) checkPeers() error {
 			return badValue("PeerService", c.PeerService, "give a host:port that leads to the nodes' Raft ports")
 		}
 	}
+	if c.Trial && len(c.Join) > 0 {
+		return invalid(fieldJoin, textf("%s is for a single node, but %s names other nodes", field("Trial"), fieldJoin), textf("give an empty %s", fieldJoin))
+	}
 	distinct := map[string]bool{}
 	for _, a := range c.Join {
 		if _, _, err := net.SplitHostPort(a); err != nil || !isDialable(a) {

@@ -268,7 +268,7 @@ var configFlags = map[string]string{
 	"NodeTLS": "--node-cert, --node-key and --node-ca", "NodeTLSOptional": "--node-tls optional", "Insecure": "--insecure",
 	"ACL": "--acl-file", "AuditLog": "--audit-log", "Route": "--route", "NoRouter": "--no-router", "Autoclean": "--autoclean",
 	"Limits.MaxConnectionsPerClient": "--max-connections-per-client", "Limits.MaxRate": "--max-rate",
-	"Limits.MaxMessageBytes": "--max-message-size", "QuorumWait": "--quorum-wait", "PeerService": "--peer-service",
+	"Limits.MaxMessageBytes": "--max-message-size", "QuorumWait": "--quorum-wait", "Trial": "--trial", "PeerService": "--peer-service",
 }
 
 func flagOf(field string) string { return cmp.Or(configFlags[field], field) }

@@ -27,7 +27,7 @@ var flagSections = map[string][]section{
 	"server": {
 		{"Basics (a single node needs --data-dir and --expect 1; each node of a larger cluster also needs --host and --join)", []string{"data-dir", "expect", "join", "host", "name", "config"}},
 		{"Ports and addresses", []string{"port", "udp-port", "raft-port", "http-port", "advertise", "raft-advertise"}},
-		{"Raft", []string{"profile", "log-store", "hold-format", "quorum-wait", "peer-service", "replace-dead", "replace-dead-dry-run"}},
+		{"Raft", []string{"profile", "log-store", "hold-format", "trial", "quorum-wait", "peer-service", "replace-dead", "replace-dead-dry-run"}},
 		{"Name server and router", []string{"consistency", "route", "no-router", "max-crashes", "primary-timeout", "remove-dead", "autoclean", "poll-time"}},
 		{"HTTP gateway", []string{"gateway-expose", "gateway-key-file", "gateway-cors", "gateway-timeout", "no-gateway"}},
 		{"Backups", []string{"backup-dir", "backup-every", "backup-keep", "backup-no-events"}},
