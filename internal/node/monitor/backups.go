@@ -19,7 +19,7 @@ func (c *checker) noteOtherBackups() {
 		note := naming.Condition{Kind: diagnosis.OtherBackups, Warning: true}
 		if set.Cluster != "" {
 			note.What = fmt.Sprintf("%s keeps %s of another cluster, %s, in %s (%d bytes, up to %s)", c.Name, count, set.Cluster, c.BackupDir, set.Bytes, set.Files[len(set.Files)-1])
-			note.Do = fmt.Sprintf(`They may be the only copy of that cluster's data.  Once you have restored it, or no longer need it, run "pyro-cluster backup remove %s --cluster %s" on that machine`,
+			note.Do = fmt.Sprintf(`They may be the only copy of that cluster's data.  Once you have restored it and copied the newest file elsewhere, or no longer need it, run "pyro-cluster backup remove %s --cluster %s" on that machine`,
 				display.ShellWord(filepath.ToSlash(c.BackupDir)), display.ShellWord(set.Cluster))
 		} else {
 			oldest := filepath.ToSlash(filepath.Join(c.BackupDir, set.Files[0]))
