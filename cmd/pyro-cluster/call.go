@@ -24,6 +24,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/jsonext"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/env"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/escape"
+	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
 // callFlags are the flags of one call.
@@ -115,12 +116,12 @@ func (f *callFlags) run(e *env.Env, cmd *cobra.Command, args []string) error {
 	}
 	members := &members{known: &target, ask: func(ctx context.Context) (failover.Group, error) { return f.target(ctx, e, ref) }}
 	var receipt failover.Receipt
-	err = f.call(failover.WithReceipt(calling, &receipt), cmd.OutOrStdout(), e, target.Name, members, member, values)
+	err = f.call(failover.WithReceipt(calling, &receipt), cmd.OutOrStdout(), e, ref, target.Name, members, member, values)
 	if f.receipt {
 		io.WriteString(cmd.ErrOrStderr(), escape.String(receipt.String())+"\n")
 	}
 	if errors.Is(err, python.AttributeError) {
-		if d, failed := describeGroup(ctx, e, target, f); failed == nil && !d.has(member, f.attr) {
+		if d, failed := describeGroup(ctx, e, ref, target, f); failed == nil && !d.has(member, f.attr) {
 			return env.Fail(env.ExitFailed, fmt.Errorf("%s has no %s %s", target.Name, map[bool]string{false: "method", true: "attribute"}[f.attr], member), d.unknownMember(member, f.attr))
 		}
 	}
@@ -158,10 +159,7 @@ func (f *callFlags) target(ctx context.Context, e *env.Env, ref python.Reference
 	if ref.Protocol == "PYRO" {
 		return failover.Static(ref.URIs()...).Group(ctx, ref.Object)
 	}
-	nodes := e.Nodes
-	if len(ref.Locations) > 0 {
-		nodes = ref.Locations
-	}
+	nodes := nodesOf(e, ref)
 	client, err := e.ClientOf(nodes)
 	if err != nil {
 		return failover.Group{}, err
@@ -182,6 +180,14 @@ func (f *callFlags) target(ctx context.Context, e *env.Env, ref python.Reference
 	return failover.Static(uri).Group(ctx, ref.Object)
 }
 
+// nodesOf returns the nodes at which ref is looked up.
+func nodesOf(e *env.Env, ref python.Reference) []string {
+	if len(ref.Locations) > 0 {
+		return ref.Locations
+	}
+	return e.Nodes
+}
+
 // members is the resolver for one call.  It first returns the group that was already looked up.  The
 // proxy asks again when no member answered, since another one may have taken over.
 type members struct {
@@ -199,8 +205,8 @@ func (m *members) Group(ctx context.Context, _ string) (failover.Group, error) {
 	return m.ask(ctx)
 }
 
-func (f *callFlags) call(ctx context.Context, out io.Writer, e *env.Env, target string, members failover.Resolver, member string, args []any) error {
-	proxy, err := f.proxy(e)
+func (f *callFlags) call(ctx context.Context, out io.Writer, e *env.Env, ref python.Reference, target string, members failover.Resolver, member string, args []any) error {
+	proxy, err := f.proxy(e, ref)
 	if err != nil {
 		return err
 	}
@@ -230,8 +236,14 @@ func (f *callFlags) call(ctx context.Context, out io.Writer, e *env.Env, target 
 	return e.PrintResult(ctx, out, result)
 }
 
-// proxy returns the options for connections to the object's servers.
-func (f *callFlags) proxy(e *env.Env) (core.ProxyOptions, error) {
+// proxy returns the options for connections to the object's servers.  Those of the name server are the nodes, since
+// nobody can register its name, so they get the same credentials as for the lookup.
+func (f *callFlags) proxy(e *env.Env, ref python.Reference) (core.ProxyOptions, error) {
+	if ref.Protocol == "PYRONAME" && ref.Object == naming.ObjectID && f.handshakeFile == "" {
+		proxy, err := e.SecurityFor(nodesOf(e, ref)).ProxyOptions()
+		proxy.Serializer = f.serializer
+		return proxy, err
+	}
 	proxy, err := e.ObjectProxy()
 	if err != nil {
 		return proxy, err

@@ -81,11 +81,11 @@ func describe(ctx context.Context, e *env.Env, ref python.Reference, f *callFlag
 	if err != nil {
 		return nil, err
 	}
-	return describeGroup(ctx, e, target, f)
+	return describeGroup(ctx, e, ref, target, f)
 }
 
-func describeGroup(ctx context.Context, e *env.Env, target failover.Group, f *callFlags) (*described, error) {
-	opts, err := f.proxy(e)
+func describeGroup(ctx context.Context, e *env.Env, ref python.Reference, target failover.Group, f *callFlags) (*described, error) {
+	opts, err := f.proxy(e, ref)
 	if err != nil {
 		return nil, err
 	}
