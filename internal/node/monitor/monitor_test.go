@@ -407,6 +407,10 @@ func TestConditions(t *testing.T) {
 		"a large state":               {sized(2<<20, 0), diagnosis.StateLarge, 0, "saves 2.0 MiB"},
 		"large tables":                {sized(100, 80<<20), "", 0, ""},
 		"nearly full tables":          {sized(100, 95<<20), diagnosis.TablesNearLimit, 0, "95.0 MiB in its tables"},
+		"a suspended object": {func(n *fakeNode) {
+			s := conductor.Status{Object: "bank", Suspended: true, Members: []conductor.MemberStatus{dead}}
+			n.opts.Replicated = func() conductor.Stats { return conductor.Stats{Objects: []conductor.Status{s}} }
+		}, diagnosis.ReplicatedDown, 0, "Resume it"},
 		"a note": {func(n *fakeNode) {
 			s := conductor.Status{Object: "bank", Members: []conductor.MemberStatus{inSync}, Notes: []string{"holds is stored as a dict."}}
 			n.opts.Replicated = func() conductor.Stats { return conductor.Stats{Objects: []conductor.Status{s}} }
@@ -458,6 +462,9 @@ func TestConditions(t *testing.T) {
 				n := newFakeNode(t, "n1")
 				row.set(n)
 				m := n.run()
+				if row.kind == diagnosis.ReplicatedDown && row.grace == 0 && len(m.Local()) == 0 {
+					t.Error("the first round has not found the outage")
+				}
 				time.Sleep(row.grace - time.Second)
 				if got := m.Local(); row.grace > 0 && len(got) > 0 {
 					t.Errorf("within the grace period: got %+v", got)

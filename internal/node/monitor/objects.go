@@ -179,7 +179,11 @@ func (c *checker) checkReplicated() {
 			if o.StateLost {
 				do = "Restore a backup that has its state, or resume it when no other cluster uses its members"
 			}
-			c.reportOutageAfter(resyncGrace, condition(diagnosis.ReplicatedDown, do, "has no member in sync, so its calls fail: %.300s", display.ErrorText(why)))
+			grace := resyncGrace
+			if o.Suspended { // that is a stored fact, which no resync ends
+				grace = 0
+			}
+			c.reportOutageAfter(grace, condition(diagnosis.ReplicatedDown, do, "has no member in sync, so its calls fail: %.300s", display.ErrorText(why)))
 			continue
 		}
 		if refusal != "" {
