@@ -130,6 +130,17 @@ func (o operator) SignIn(ctx context.Context) (string, error) {
 	return fmt.Sprintf("%s://%s/sign-in?ticket=%s", scheme, o.node.HTTPAddr(), ticket), nil
 }
 
+// Health adds the age of this node's checks, if it leads.
+func (o operator) Health(ctx context.Context) (self string, nodes []naming.NodeHealth, err error) {
+	self, nodes, err = o.admin.Health(ctx)
+	for i := range nodes {
+		if nodes[i].ID == self && o.IsLeader() {
+			nodes[i].ChecksSeconds = max(1, int(o.node.monitor.LeaderChecksAge().Seconds()))
+		}
+	}
+	return self, nodes, err
+}
+
 // Conditions implements [nameserver.Diagnoser].
 func (o operator) Conditions(ctx context.Context) ([]naming.Condition, []string) {
 	return o.node.monitor.Conditions(ctx)

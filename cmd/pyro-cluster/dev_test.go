@@ -202,7 +202,7 @@ func TestCommands(t *testing.T) {
 		{"call an unknown name", []string{"call", "PYRONAME:nobody@" + all, "joke"}, 4, ``, "pyro-cluster: call: unknown name: nobody: see \"pyro-cluster ns list\"\n"},
 		{"call unknown tags", []string{"call", "PYROMETA:no,such@" + all, "joke"}, 4, ``, "?"},
 
-		{"cluster status", []string{"cluster", "status"}, 0, `All is well: node\d is the leader of 3 nodes, of which 1 may fail\.\n`, ""},
+		{"cluster status", []string{"cluster", "status"}, 0, `All is well: node\d is the leader of 3 nodes, of which 1 may fail\.\n(This leader.*\n)?`, ""},
 		{"cluster members", []string{"cluster", "members"}, 0, `ID +NAME +ROLE +ALIVE +READY +LAG +LEADER +PYRO +RAFT +HTTP +VERSION\n(\S+ +node\d +(leader|voter) +true +true +\d+ +\S+ +localhost:\d+ +localhost:\d+ +localhost:\d+ +.*\n){3}`, ""},
 		{"cluster transfer to nobody", []string{"cluster", "transfer", "--to", "nobody"}, 4, ``, "pyro-cluster: cluster transfer: unknown node: nobody: see \"pyro-cluster cluster members\"\n"},
 		{"cluster remove nobody", []string{"cluster", "remove", "nobody"}, 4, ``, "pyro-cluster: cluster remove: unknown node: nobody: see \"pyro-cluster cluster members\"\n"},

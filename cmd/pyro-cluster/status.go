@@ -33,7 +33,7 @@ Without a quorum, writes and linearizable reads fail.
 					return noQuorum
 				}
 				s := diagnosis.Assemble(ctx, c, rows, noQuorum == nil)
-				if err := e.Print(cmd.OutOrStdout(), s, func(w io.Writer) { printStatus(w, s) }); err != nil || s.OK {
+				if err := e.Print(cmd.OutOrStdout(), s, func(w io.Writer) { printStatus(w, s, rows) }); err != nil || s.OK {
 					return err
 				}
 				code := env.ExitFailed
@@ -46,9 +46,17 @@ Without a quorum, writes and linearizable reads fail.
 	}
 }
 
-func printStatus(w io.Writer, s *diagnosis.Status) {
+// settledChecks is the age in seconds at which a leader's checks have waited out the grace periods of calls and services.
+const settledChecks = 60
+
+func printStatus(w io.Writer, s *diagnosis.Status, rows []diagnosis.Node) {
 	if s.OK {
 		fmt.Fprintln(w, s.Summary)
+		for _, r := range rows {
+			if r.ID == s.Leader && r.ChecksSeconds > 0 && r.ChecksSeconds < settledChecks {
+				fmt.Fprintf(w, "This leader's checks began %d s ago, and some problems take a minute to show.\n", r.ChecksSeconds)
+			}
+		}
 	}
 	for _, p := range s.Causes() {
 		fmt.Fprintf(w, "%s.\n    %s.\n", env.OneLine(p.What), env.OneLine(p.Do))

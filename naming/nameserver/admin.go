@@ -150,6 +150,9 @@ func healthDict(h NodeHealth) map[string]any {
 	if h.LogStore != "" {
 		d["log_store"] = h.LogStore
 	}
+	if h.ChecksSeconds > 0 {
+		d["checks_seconds"] = h.ChecksSeconds
+	}
 	return d
 }
 

@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -15,6 +16,8 @@ type checker struct {
 	Options
 	node    Node
 	started time.Time
+
+	leadsSince time.Time // the first round in which the node led; zero on a follower
 
 	found           []naming.Condition // the conditions found in this round
 	wasDown         map[string]bool    // the services that were down when this round began
@@ -52,6 +55,7 @@ func (c *checker) check(ctx context.Context, previous *round) *round {
 	c.crashes.followGroups(v)
 	c.expireJobs(v)
 	if stats.State == "leader" {
+		c.leadsSince = cmp.Or(c.leadsSince, time.Now())
 		c.checkClocks(v)
 		c.checkGroups(v)
 		c.checkUnchecked(v)
@@ -73,9 +77,10 @@ func (c *checker) check(ctx context.Context, previous *round) *round {
 		c.checkJobs(v)
 		c.blameFullDisk(v)
 	} else {
+		c.leadsSince = time.Time{}
 		c.crashes.followListed(nil) // each term resyncs the members
 	}
-	return &round{node: c.node, name: c.Name, at: time.Now(), leads: stats.State == "leader", revision: v.Revision(), conditions: bounded(c.found)}
+	return &round{node: c.node, name: c.Name, at: time.Now(), leads: stats.State == "leader", leadsSince: c.leadsSince, revision: v.Revision(), conditions: bounded(c.found)}
 }
 
 func (c *checker) report(conditions ...naming.Condition) { c.found = append(c.found, conditions...) }

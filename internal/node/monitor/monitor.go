@@ -93,8 +93,9 @@ type round struct {
 	node       Node
 	name       string
 	at         time.Time
-	leads      bool   // the node was the leader
-	revision   uint64 // the registry's revision that was checked
+	leads      bool      // the node was the leader
+	leadsSince time.Time // when its checks as the leader began
+	revision   uint64    // the registry's revision that was checked
 	conditions []naming.Condition
 }
 
@@ -156,6 +157,15 @@ func (m *Monitor) Local() []naming.Condition {
 		all[i].Node = r.node.ID()
 	}
 	return all
+}
+
+// LeaderChecksAge returns for how long this node has run the checks of a leader.  It is zero before their first round.
+func (m *Monitor) LeaderChecksAge() time.Duration {
+	r := m.latest.Load()
+	if r == nil || !r.leads {
+		return 0
+	}
+	return time.Since(r.leadsSince)
 }
 
 // bounded keeps the first conditions of each kind, and summarizes the others.

@@ -37,6 +37,9 @@ type NodeHealth struct {
 	Leader   string `json:"leader" pyro:"leader"`   // id of the node that it considers the leader; empty if none
 	Applied  uint64 `json:"applied" pyro:"applied"` // index of the last log entry in its state
 	LogStore string `json:"log_store,omitempty" pyro:"log_store"`
+	// ChecksSeconds is for how long the node has run the checks of a leader, and at least 1.  Only a leader
+	// sets it, in its own view.
+	ChecksSeconds int `json:"-" pyro:"checks_seconds"`
 }
 
 // Condition is a fault, detected by a node, that blocks calls, events or the saving of state.
