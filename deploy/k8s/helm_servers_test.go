@@ -271,15 +271,15 @@ func TestChartOfServersOmitsFieldsForAParent(t *testing.T) {
 	}
 }
 
-// Process 1 loses an early SIGTERM.  But some images work only as process 1, so the user decides.
-func TestChartSharesProcessesOnRequest(t *testing.T) {
+// Process 1 loses an early SIGTERM, after which a worker would go on taking jobs.  But some images work only as process 1.
+func TestChartSharesTheProcessesOfWorkers(t *testing.T) {
 	t.Parallel()
-	for values, want := range map[string]bool{"mode=worker": false, "mode=worker,shareProcessNamespace=true": true} {
+	for values, want := range map[string]bool{
+		"mode=worker": true, "mode=worker,shareProcessNamespace=false": false, "replicas=2": false, "shareProcessNamespace=true": true,
+	} {
 		out, err := helm(t, "install", "bank", serverChart, "--dry-run=client", "--set=image=bank:1,"+values)
-		isShared := strings.Contains(out, "\n      shareProcessNamespace: true\n")
-		warns := strings.Contains(out, "Set shareProcessNamespace")
-		if err != nil || isShared != want || warns == want {
-			t.Errorf("%s: got %v and %q, want shared processes in place of a warning: %v", values, err, out, want)
+		if isShared := strings.Contains(out, "\n      shareProcessNamespace: true\n"); err != nil || isShared != want {
+			t.Errorf("%s: got %v and %q, want shared processes: %v", values, err, out, want)
 		}
 	}
 }

@@ -78,9 +78,10 @@ httpPort: 8080
 # Allow 20 s more than the longest call or job. If it is not set, it is 40, and 620 for workers.
 # terminationGracePeriodSeconds: 40
 
-# Keeps the program from being process 1, which loses a SIGTERM that comes before it has a handler. Set it for
-# Python programs, unless the image starts an init system, or a hook of yours signals process 1.
-shareProcessNamespace: false
+# Keeps the program from being process 1, which loses a SIGTERM that comes before it has a handler. If it is not
+# set, it is true for workers, which would otherwise take jobs until they are killed. Set it for other Python programs
+# too. Set it to false if the image starts an init system, or a hook of yours signals process 1.
+# shareProcessNamespace: true
 
 # How long a new pod must stay ready before an update stops an old one. If it is not set, it is 15.
 # With less, pods that the nodes cannot reach may replace the good pods of a group. If your program raises

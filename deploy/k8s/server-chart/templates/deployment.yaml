@@ -32,7 +32,8 @@ spec:
       {{- $security = omit $security "runAsUser" "runAsGroup" "fsGroup" }}
       {{- end }}
       securityContext: {{ toJson $security }}
-      {{- $fields := pick .Values "serviceAccountName" "imagePullSecrets" "initContainers" "nodeSelector" "affinity" "tolerations" "priorityClassName" "shareProcessNamespace" }}
+      {{- $fields := pick .Values "serviceAccountName" "imagePullSecrets" "initContainers" "nodeSelector" "affinity" "tolerations" "priorityClassName" }}
+      {{- $_ := set $fields "shareProcessNamespace" (dig "shareProcessNamespace" (eq .Values.mode "worker") .Values.AsMap) }}
       {{- include "pyro-cluster-server.given" $fields | indent 6 }}
       topologySpreadConstraints:
       {{- with .Values.topologySpreadConstraints }}
