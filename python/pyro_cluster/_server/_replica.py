@@ -70,7 +70,7 @@ class Replica:
         max_table_bytes: int = MAX_TABLE_BYTES,
         state_version: int = 0,
         tolerate: Iterable[type] = (),
-        converted: Mapping[type, str] = frozendict(),
+        converted: str | None = None,
     ) -> None:
         self._name = name
         self._runner, self._atomic = runner, atomic

@@ -16,7 +16,7 @@ from .._client._cluster import Cluster
 from .._client._core import DEFAULT_TIMEOUT
 from .._client._shared_cluster import shared_cluster
 from .._codec._fast_messages import GET_STATE
-from .._codec._parameter_classes import parameter_classes
+from .._codec._parameter_classes import converted_parameter
 from .._codec._typing import Typing
 from .._codec._wire import MAX_HANDSHAKE_BYTES
 from .._contract import announce, contract_of
@@ -312,7 +312,7 @@ class Server:
         if replicated:
             # Stored data: releases up to 0.10 converted no argument of a class without a decorator.
             is_implicit = self._interface.typing is Typing.IMPLICIT
-            converted = parameter_classes(self._interface.signatures) if is_implicit else {}
+            converted = converted_parameter(self._interface.signatures) if is_implicit else None
             self._replica = Replica(
                 name,
                 obj,

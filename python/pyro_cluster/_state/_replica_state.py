@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 
 from ._checking._misuse import Misuse
 from ._storing._allowlist import Allowed
@@ -18,11 +18,11 @@ def new_codec(
     allow: Iterable[Allowed] = (),
     state_version: int = 0,
     tolerate: Iterable[type] = (),
-    converted: Mapping[type, str] = frozendict(),
+    converted: str | None = None,
 ) -> StateCodec:
     """Return a codec that also loads the states of other versions of the classes.
 
-    ``converted`` is the argument of ``OldStrings``.
+    ``converted`` describes a parameter whose arguments releases up to 0.10 did not convert.
     """
     return StateCodec(initial, allow, state_version, lambda codec: ClassUpgrader(codec, tolerate, converted))
 
@@ -38,7 +38,7 @@ class ReplicaState(StoredObject):
         max_table_bytes: int = MAX_TABLE_BYTES,
         state_version: int = 0,
         tolerate: Iterable[type] = (),
-        converted: Mapping[type, str] = frozendict(),
+        converted: str | None = None,
     ) -> None:
         codec = new_codec(initial, allow, state_version, tolerate, converted)
         super().__init__(name, initial, codec, Misuse, max_table_bytes)

@@ -281,7 +281,6 @@ class TableNumbers:
     """Lets the pickle of an object refer to its tables by number, in place of containing their entries."""
 
     def __init__(self, attached: Mapping[int, AnyTable]) -> None:
-        self.attached = attached
         self._numbers = {id(table): number for number, table in attached.items()}
         self._next = max(attached, default=0) + 1  # the numbers below 1 are for the package's own tables
         self.copies: list[tuple[AnyTable, AnyTable]] = []

@@ -11,18 +11,16 @@ from .._storing._codec import StateCodec
 from .._storing._pickling import Loaded, Name
 from ._classes import Definition, examine
 from ._dropped import DroppedAttributes
-from ._old_strings import OldStrings
 from ._refusals import Refusals
 from ._round_trip import RoundTrip
 
 
 class Application:
-    def __init__(self, codec: StateCodec, tolerate: Iterable[type], converted: Mapping[type, str]) -> None:
+    def __init__(self, codec: StateCodec, tolerate: Iterable[type]) -> None:
         self.codec = codec
         self.refusals = Refusals(codec.allowed, tolerate)
         self.round_trip = RoundTrip(codec.allowed, self.refusals)
         self.dropped = DroppedAttributes()
-        self.old_strings = OldStrings(converted, self.refusals)
         self.losing_members: set[type] = set()
         """Classes whose records get lost from sets, and that are tolerated, since the state has such sets already."""
         self.undeclared: set[str] = set()

@@ -21,7 +21,7 @@ class TableUpgrader:
     """The ``EntryUpgrader`` of one store."""
 
     def __init__(self, application: Application, entries: EntryCodec, store: Store) -> None:
-        self._store, self._old_strings = store, application.old_strings
+        self._store = store
         self._writes = WriteCheck(application)
         self._copier = EntryCopier(entries, application.codec)
         self._reader = EntryReader(application, entries, store)
@@ -45,7 +45,6 @@ class TableUpgrader:
 
     def note_arrival(self, table: int, entries: Mapping[Any, bytes]) -> None:
         self._check.note_arrival(table, entries)
-        self._old_strings.note_arrival(table, entries)
 
     def check_arrivals(self) -> None:
         self._check.check()

@@ -34,9 +34,9 @@ _Written = dict[Name, tuple[type, Definition]]
 class ClassUpgrader:
     """The ``Upgrader`` of one codec."""
 
-    def __init__(self, codec: StateCodec, tolerate: Iterable[type], converted: Mapping[type, str]) -> None:
-        self._codec = codec
-        self._application = Application(codec, tolerate, converted)
+    def __init__(self, codec: StateCodec, tolerate: Iterable[type], converted: str | None) -> None:
+        self._codec, self._converted = codec, converted
+        self._application = Application(codec, tolerate)
         self._refusals = self._application.refusals
         self._round_trip = self._application.round_trip
         self._random = RandomDefaults()
@@ -74,6 +74,8 @@ class ClassUpgrader:
 
         written = self._with_dropped(self._written_classes(header, pickled), header["attributes"])
         self._application.note_writer(header)
+        if check:
+            self._check_converted_arguments()
         upgrade = Upgrade(written, self._refusals)
         self._random = RandomDefaults(upgrade.changes.values(), pickled, self._codec.served, self._codec.initial.local)
         self._omits_stored_attribute = not set(header["attributes"]).issubset(self._codec.initial.saved)
@@ -87,6 +89,21 @@ class ClassUpgrader:
         self._codec.initial.complete(obj, header["attributes"])
         self._application.undeclared |= upgrade.undeclared
         return obj
+
+    def _check_converted_arguments(self) -> None:
+        """Refuse a state whose values the methods may no longer find, until a decorator says what they expect.
+
+        Stored data: releases up to 0.10 ignored the hints of a class without a decorator. Its methods got a Decimal as
+        a string, for example, and may have stored that in any form.
+        """
+        if self._converted and not self._refusals.writer_has_hints:
+            error = UnpicklingError(
+                f"{self._converted}, but it got plain values such as strings in release 0.10 or older, which has "
+                "written the state: mark the class with @pc.typed(False) to keep getting those. Or mark it with "
+                "@pc.typed if the state has no such values, or if you convert them in __setstate__ and raise "
+                "state_version"
+            )
+            self._refusals.refuse(self._codec.served, error)
 
     def _check_renamed_attributes(self, obj: object, known: list[str], pickled: bytes) -> None:
         """Refuse a state if an attribute seems renamed. ``known`` are the writer's initial attributes."""
@@ -114,7 +131,6 @@ class ClassUpgrader:
                 check_spelling(now, stored, loaded, unset)
 
     def check_loaded(self, obj: object, header: Mapping[str, Any], pickled: bytes, tables: TableNumbers | None) -> None:
-        self._application.old_strings.check(obj, self._codec.initial.local, tables.attached if tables else {})
         written = self._written_classes(header, pickled)
         classes = {name: cls for name, (cls, _) in written.items()}
         self._adopt(obj, classes, tables, self._excused(written))
