@@ -101,3 +101,34 @@ def test_stored_negative_flag_loads_as_its_member_although_bits_are_unused(mappi
     as_older_python = "Right._value2member_map_[-1] = Right.ALL\nRight.ALL._value_ = -1\n"
     state = Deployment(source + as_older_python, mapping).write("shop.accounts[0] = Right.ALL")
     assert Deployment(source, mapping, state).read("shop.accounts[0] is Right.ALL")
+
+
+RESTORES = """
+class Account:
+    def __init__(self):
+        self.balance, self.debt = 100, 30
+    def __setstate__(self, state):
+        for name in {}:
+            setattr(self, name, state[name])
+"""
+
+
+def stored_by_last_release(source, mapping, state=b"", statements="shop.accounts[0] = Account()"):
+    with other_checksums(), definitions_of_last_release():
+        return Deployment(source, mapping, state).write(statements)
+
+
+def test_forgotten_attribute_is_refused_after_any_write_of_this_release(mapping):
+    whole = RESTORES.format("'balance', 'debt'")
+    state = Deployment(whole, mapping, stored_by_last_release(whole, mapping)).write()
+    with pytest.raises(ValueError, match="Account loses its stored debt"):
+        Deployment(RESTORES.format("['balance']"), mapping, state)
+    assert Deployment(RESTORES.format("'debt', 'balance'"), mapping, state).read("shop.accounts[0].debt") == 30
+
+
+def test_program_that_the_last_release_has_run_may_drop_an_attribute(mapping):
+    whole, dropping = DROPS_SOME.format("self.cache = 0; return vars(self).update(state)"), DROPS_SOME.format("pass")
+    state = Deployment(whole, mapping, stored_by_last_release(whole, mapping, statements=ADD)).write()
+    state = stored_by_last_release(dropping, mapping, state, "")
+    for _ in range(2):
+        state = Deployment(dropping, mapping, state).write()

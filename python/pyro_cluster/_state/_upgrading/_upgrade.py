@@ -43,6 +43,8 @@ class Change(NamedTuple):
     """Whether today's class may have served these records before, so that it is no new version."""
     hints: dict[str, tuple[Form, Form]]
     """The old and the new form of each hint that a stored value may no longer fit."""
+    servers: Sequence[Definition]
+    """The versions that have served the entries, if their code is comparable with today's, and the writer's is not."""
 
     @property
     def lost_fields(self) -> list[str]:
@@ -57,6 +59,12 @@ class Change(NamedTuple):
     def unmigrated_fields(self, present: Collection[str]) -> list[str]:
         """Return the lost fields that no migration has moved or deleted, given those that a loaded record has."""
         return [name for name in self.lost_fields if name in present or self.has_old_migration]
+
+    @property
+    def has_new_migration(self) -> bool:
+        """Whether the loading code has certainly changed, so that it is not the program that has stored the records."""
+        is_new_to_all = bool(self.servers) and all(map(self.now.definition.has_other_code_than, self.servers))
+        return is_new_to_all or self.now.has_new_migration(self.written)
 
     @property
     def has_old_migration(self) -> bool:
@@ -87,7 +95,10 @@ class Upgrade:
             definition = _with_later_hints(now.respell(stored).completed_by(others), now, others)
             if not now.is_unchanged_since(definition):
                 has_served = any(now.may_be(each.completed_by(others)) for each in (definition, *others))
-                self.changes[name] = Change(name, now, definition, has_served, now.narrowed_hints(definition))
+                # Stored data: releases up to 0.10 record no Python, and one of them may have served last.
+                is_comparable = definition.python == now.definition.python
+                servers = [each for each in others if each.python and refusals.writer_has_hints and not is_comparable]
+                self.changes[name] = Change(name, now, definition, has_served, now.narrowed_hints(definition), servers)
         self._refusals = refusals
         self._incomplete = incomplete
         self._later_fields = later_fields or {}
@@ -287,10 +298,10 @@ def _check_loaded(record: Any, change: Change, stored_names: list[str]) -> None:
     if now.migrates:
         present = held_values(record)
         declared = [name for name in stored_names if name in now.layout and name not in now.computed]
-        dropped_by_writer = written.dropped or ()
-        lost = [name for name in declared if name not in present and name not in dropped_by_writer]
+        dropped_before = {name for each in (written, *change.servers) for name in each.dropped or ()}
+        lost = [name for name in declared if name not in present and name not in dropped_before]
         # An unchanged __setstate__ may drop a stored cache, but not everything.
-        if lost and (now.has_new_migration(written) or lost == declared):
+        if lost and (change.has_new_migration or lost == declared):
             raise UnpicklingError(f"{now.name} loses its stored {lost[0]} when it is loaded: set it in __setstate__")
 
     if written.computed is not None and now.has_dict:
