@@ -96,13 +96,15 @@ class StateCodec:
         """Load a pickle as a trial, and return the header for it."""
         with contextlib.closing(Trials(self, tables)) as trials:
             copy = trials.load_bare(saved.data)
+            recreated = self.upgrader.recreated(copy.value)
             self.upgrader.check_saved(obj, saved, copy, trials)
-        return self._header(copy.found)
+        return self._header(copy.found, recreated)
 
-    def _header(self, found: Mapping[Name, Any]) -> bytes:
-        names = self.upgrader.revision, *found
+    def _header(self, found: Mapping[Name, Any], recreated: list[str]) -> bytes:
+        names = self.upgrader.revision, *recreated, *found
         if names not in self._headers:
-            header = {"format": _FORMAT, "module": self.module, "attributes": self.initial.saved}
+            listed = [name for name in self.initial.saved if name not in recreated]
+            header = {"format": _FORMAT, "module": self.module, "attributes": listed}
             if self.version:
                 header |= {"format": _VERSIONED_FORMAT, "state_version": self.version}
             if self._settings.digests is not None:

@@ -33,6 +33,9 @@ class Upgrader(Protocol):
     def describe(self, found: Mapping[Name, Any]) -> dict[str, Any]:
         """Return the keys of a state's header that say how the classes in its pickle are defined."""
 
+    def recreated(self, copy: object) -> list[str]:
+        """Name the attributes of a loaded object that were not stored, and that have their initial value again."""
+
     def check_initial(self, initial: object, found: Mapping[Name, Any]) -> None:
         """Check the object that was passed to ``serve``, whose pickle names ``found``."""
 

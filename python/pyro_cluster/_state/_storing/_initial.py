@@ -25,9 +25,9 @@ class InitialObject:
     def __init__(self, initial: object, pristine: object, copy_of: Callable[[object], object]) -> None:
         self._initial, self._copy_of = initial, copy_of
         self._class = type(initial)
-        self._pristine = attributes(pristine)
-        self.saved = sorted(self._pristine)
-        self.local = attributes(initial).keys() - self._pristine.keys()
+        self.pristine = attributes(pristine)
+        self.saved = sorted(self.pristine)
+        self.local = attributes(initial).keys() - self.pristine.keys()
         self._linked: set[str] = set()  # local attributes that refer to the state, and are rebound at each load
         # Maps a saved attribute to a local attribute that still refers to its initial value after rebinding.
         self._shared: dict[str, str] = {}
@@ -45,13 +45,13 @@ class InitialObject:
             object.__setattr__(obj, name, copy.deepcopy(initial[name], memo))
         counterparts = self._counterparts(obj)
         for name, value in initial.items():
-            if name not in self._pristine and name not in present:
+            if name not in self.pristine and name not in present:
                 object.__setattr__(obj, name, rebind(value, counterparts) if name in self._linked else value)
 
     def new_attributes(self, obj: object, known: list[str]) -> list[str]:
         """Return the saved attributes that ``complete`` adds."""
         present = attributes(obj)
-        saved = [name for name in attributes(self._initial) if name in self._pristine]
+        saved = [name for name in attributes(self._initial) if name in self.pristine]
         return [name for name in saved if name not in present and name not in known]
 
     def outlasts_loads(self, name: str, value: object) -> bool:
@@ -69,7 +69,7 @@ class InitialObject:
     def check_shared(self, obj: object) -> None:
         """Raise TypeError if a local attribute refers to a part of the initial state that has since changed."""
         for name, local in self._shared.items():
-            pristine = self._pristine[name]
+            pristine = self.pristine[name]
             if not all(self._equal(getattr(each, name, pristine), pristine) for each in (obj, self._initial)):
                 cls = self._class.__qualname__
                 raise TypeError(
@@ -90,7 +90,7 @@ class InitialObject:
             id(value): present[name]
             for name, value in attributes(self._initial).items()
             # A value that a copy shares, such as None or a class, stands for no attribute.
-            if name in present and is_mutable(value) and value is not self._pristine.get(name, value)
+            if name in present and is_mutable(value) and value is not self.pristine.get(name, value)
         }
 
     def _find_links(self, pristine: object) -> None:

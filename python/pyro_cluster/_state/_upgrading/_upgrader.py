@@ -20,6 +20,7 @@ from ._comparison import declared_difference
 from ._lost_members import explain_lost_members
 from ._merged_keys import Merge, find_merges
 from ._random_defaults import RandomDefaults
+from ._recreated import RecreatedAttributes
 from ._round_trip import explain
 from ._stored import stored_attributes, stored_names
 from ._stored_forms import check_rename, check_spelling
@@ -33,6 +34,8 @@ _Written = dict[Name, tuple[type, Definition]]
 
 class ClassUpgrader:
     """The ``Upgrader`` of one codec."""
+
+    _recreated: RecreatedAttributes  # ``check_initial`` sets this.
 
     def __init__(self, codec: StateCodec, tolerate: Iterable[type], converted: str | None) -> None:
         self._codec, self._converted = codec, converted
@@ -54,7 +57,11 @@ class ClassUpgrader:
         layouts = {".".join(name): layout_of(each) for name, each in found.items() if layout_of(each)}
         return {"fields": layouts, "classes": self._application.definitions_of(found)}
 
+    def recreated(self, copy: object) -> list[str]:
+        return self._recreated.in_copy(copy)
+
     def check_initial(self, initial: object, found: Mapping[Name, Any]) -> None:
+        self._recreated = RecreatedAttributes(initial, self._codec)
         self._adopt(initial, found, None, excused=list(found.values()))
 
     def check_saved(self, obj: object, saved: Pickle, copy: Loaded, trials: Trials) -> None:
