@@ -145,3 +145,11 @@ def test_costly_check_covers_the_first_reads_and_then_a_tenth_of_the_time(mappin
     for _ in range(8):
         server.read("0")
     assert is_refused("another method")
+
+
+def test_read_that_edits_its_reply_is_advised_to_use_a_copy(mapping):
+    server = Deployment(RECORDS, mapping)
+    server.write(f"{VALUE} = dict(name='ann', password='secret')")
+    with pytest.raises(pc.PyroError, match="only for the reply, make it on a copy"):
+        server.read(f"{VALUE}.pop('password')")
+    assert server.read(f"{VALUE}.copy().pop('password')") == "secret"

@@ -156,7 +156,8 @@ def entry_name(obj: object, key: object, stored: bytes) -> str:
 
 def _changed(place: str, method: str) -> TypeError:
     return TypeError(
-        f"{method} only reads, but {place} has changed, and that would be lost: change it in a method that is neither "
-        "read_only nor the getter of a property, and let threads call that through a proxy. If it is a cache, use "
-        "cached_property, or omit it in __getstate__ and create it anew in __setstate__"
+        f"{method} only reads, but {place} has changed, and that would be lost: if the change is only for the reply, "
+        "make it on a copy. If it must be stored, make it in a method that is neither read_only nor the getter of a "
+        "property, and let threads call that through a proxy. If it is a cache, use cached_property, or omit it in "
+        "__getstate__ and create it anew in __setstate__"
     )
