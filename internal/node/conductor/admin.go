@@ -48,6 +48,10 @@ func (s *Service) callResume(ctx context.Context, args []any) (any, error) {
 		return nil, err
 	}
 	text, _, err := s.awaitSync(ctx, name, nil, nil)
+	if failure, ok := errors.AsType[*python.Exception](err); ok {
+		// The class stays, since it decides whether the client tries another node.
+		return nil, failure.Class.New("%s is resumed and stays so, but does not serve yet: %s", name, failure.Text())
+	}
 	return text, err
 }
 

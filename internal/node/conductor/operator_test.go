@@ -116,8 +116,8 @@ func testResumeWaitsForFirstState(t *testing.T, leftover []byte) {
 		for _, m := range w.members {
 			m.kill()
 		}
-		if err := w.operateAt("resume", nil, "bank"); err == nil || !strings.Contains(err.Error(), "cannot start") {
-			t.Errorf("without members: got %v, want the cause", err)
+		if err := w.operateAt("resume", nil, "bank"); err == nil || !strings.Contains(err.Error(), "is resumed and stays so, but does not serve yet: bank cannot start") {
+			t.Errorf("without members: got %v, want the cause, and that the object stays resumed", err)
 		}
 		resumed := make(chan error, 1)
 		go func() { resumed <- w.operateAt("resume", nil, "bank") }()
