@@ -121,7 +121,12 @@ type NewEvent struct {
 // It never changes the limits of an existing topic. It succeeds if o has no limits or the same ones, and
 // otherwise the error wraps [ErrOtherLimits]. Settings that are not empty replace those of the topic.
 func (c *Client) CreateTopic(ctx context.Context, topic string, o TopicOptions) error {
-	return c.write(ctx, topic, "create_topic", nil, o.Keep.Seconds(), o.MaxBytes, o.MaxEvents, o.Settings)
+	const replaces = false // a node that would replace the options anyway does not know this argument
+	err := c.write(ctx, topic, "create_topic", nil, o.Keep.Seconds(), o.MaxBytes, o.MaxEvents, o.Settings, replaces)
+	if errors.Is(err, python.TypeError) {
+		return c.createOnOldNode(ctx, topic, o)
+	}
+	return err
 }
 
 // ReplaceTopicOptions is like [Client.CreateTopic], but replaces all options of an existing topic. A limit

@@ -96,9 +96,40 @@ async def create_topic(
         raise ValueError("retention, max_bytes and max_events must be positive, or None for no limit")
     if not isinstance(replace, bool):
         raise TypeError(f"replace is {replace!r}, want True or False")
-    settings_and_replace = ("", True) if replace else ()  # Nodes of 0.10 know no such argument.
-    arguments = *(limit or 0 for limit in limits), *settings_and_replace
-    await client.write("create_topic", topic, *arguments, obj=EVENT_SERVICE, attempt=3)
+    wanted = retention or 0, max_bytes or 0, max_events or 0
+    try:
+        await client.write("create_topic", topic, *wanted, "", replace, obj=EVENT_SERVICE, attempt=3)
+    except TypeError:  # A node that would replace the limits anyway does not know the last argument.
+        if replace:
+            raise
+    else:
+        return
+    await _create_on_old_node(client, topic, wanted)
+
+
+async def _create_on_old_node(client: Client, topic: str, wanted: tuple[float, int, int]) -> None:
+    """Create a topic on nodes of 0.10, whose create_topic replaces the limits of an existing one.
+
+    This looks first, so it can still replace those of a topic that is created at the same moment.
+    """
+    try:
+        status = await client.read("topic_status", topic, obj=EVENT_SERVICE, serializer=SERIALIZER)
+    except PermissionError:
+        # Creating needs no right to read. The limits cannot be compared then, so an existing topic stays as it is.
+        if not await client.write("ensure_topic", topic, obj=EVENT_SERVICE, attempt=3):
+            return
+    except ValueError as error:
+        if not Refusal.UNKNOWN_TOPIC.explains(error):
+            raise
+    else:
+        is_same_retention = math.isclose(wanted[0], status["keep"], abs_tol=1e-6)
+        if any(wanted) and not (is_same_retention and wanted[1:] == (status["max_bytes"], status["max_events"])):
+            raise ValueError(
+                f"topic {topic!r} exists with other limits, which 'pyro-cluster events info' shows. To keep them, leave "
+                "yours out. To replace them, upgrade the nodes, and then use create_topic(..., replace=True)"
+            )
+        return
+    await client.write("create_topic", topic, *wanted, obj=EVENT_SERVICE, attempt=3)
 
 
 class Publisher:
