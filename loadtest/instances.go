@@ -37,6 +37,7 @@ type programCopy struct {
 // launch is one execution of a copy, from start to exit.
 type launch struct {
 	*proctree.Tree
+	at          time.Time
 	stopTimeout time.Duration
 	ending      atomic.Bool   // true once the run has asked the process to exit
 	restarting  atomic.Bool   // true from the restart after a fault until the process is ready
@@ -113,7 +114,7 @@ func (w *testbed) launch(ctx context.Context, c *programCopy) error {
 	cmd.Stdout, cmd.Stderr = log, log
 	// Python buffers output to a file, so a killed process would lose its last lines.
 	cmd.Env = slices.Concat(os.Environ(), w.programEnv(c.program.identity), []string{"PYTHONUNBUFFERED=1"})
-	l := &launch{stopTimeout: max(minStopTimeout, w.cfg.FaultTimeout), evaluated: make(chan struct{})}
+	l := &launch{at: time.Now(), stopTimeout: max(minStopTimeout, w.cfg.FaultTimeout), evaluated: make(chan struct{})}
 	if l.Tree, err = proctree.Start(cmd, l.stopTimeout); err != nil {
 		return errors.Join(fmt.Errorf("start %s: %w", c.name, err), log.Close())
 	}

@@ -20,7 +20,8 @@ import (
 
 // userProgram serves or works under the name of its first argument, and has a child that leaves its
 // process group.  It records both process ids in the file of its second argument.
-// The second copy of a worker has two subscriptions.
+// The second copy of a worker has two subscriptions.  The workers "stock" and "boxed" cannot be matched to a process:
+// one gives no process id, and the other that of a container's first process.
 const userProgram = `
 import os, subprocess, sys, threading
 import pyro_cluster as pc
@@ -41,6 +42,24 @@ class Service:
             print("out of luck")
             os._exit(3)
 
+if name == "stock":
+    import Pyro5.api
+    @Pyro5.api.expose
+    class Worker:
+        def event(self, event):
+            pass
+    daemon, worker = Pyro5.api.Daemon(), Worker()
+    daemon.register(worker)
+    with Pyro5.api.Proxy("PYRONAME:Pyro.EventService") as service:
+        service.create_topic("jobs")
+        service.subscribe_durable("jobs", name, worker)
+    daemon.requestLoop()
+if name == "boxed":
+    os.getpid = lambda: 1
+    with pc.connect(timeout=60) as cluster:
+        cluster.create_topic("jobs")
+        for job in cluster.subscribe("jobs", durable=name):
+            job.ack()
 if name == "worker":
     with pc.connect(timeout=60) as cluster:
         cluster.create_topic("jobs")

@@ -6,14 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
-	"sync"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/deadline"
 )
 
@@ -23,7 +19,8 @@ const (
 	probeTimeout = 2 * time.Second // limit for one request to a node or program
 )
 
-// errPaused is why a copy is not ready while a fault has paused it.  Its time to get ready begins anew afterwards.
+// errPaused is why a copy is not ready while a fault has paused it, or one of the copies whose workers are counted with
+// its own.  Its time to get ready begins anew afterwards.
 var errPaused = errors.New("it is paused")
 
 // awaitPrograms returns when every copy of a program serves, except those that a fault keeps down.
@@ -109,23 +106,33 @@ func (w *testbed) checkCopies(ctx context.Context, p *program, copies []*program
 		return nil, nil
 	}
 	workers := w.workers(ctx, p.name)
-	idle = slices.DeleteFunc(slices.Clone(idle), func(c *programCopy) bool { return c.hasWorker(workers) })
+	areAllMatched := w.matchWorkers(p, workers)
+	hasWorker := func(c *programCopy) bool { return c.hasWorker(workers) }
+	idle = slices.DeleteFunc(slices.Clone(idle), hasWorker)
 	if len(idle) == 0 {
 		return nil, nil
 	}
-	wanted := len(w.countedCopies(copies))
-	found := fmt.Sprintf("found %d", max(len(servers), len(workers)))
-	if max(len(servers), len(workers)) >= wanted {
+	counted := w.countedCopies(copies)
+	working := len(counted) - len(slices.DeleteFunc(slices.Clone(counted), hasWorker))
+	if !areAllMatched {
+		counted = w.copiesCountedByWorkers(copies)
+		if working = w.countWorking(ctx, p.name, counted); working == len(counted) {
+			return nil, nil
+		}
+		if len(w.running(namesOf(counted))) < len(counted) {
+			return idle[0], errPaused // a paused copy cannot join, so the count can be complete only after its pause
+		}
+	}
+	wanted := len(counted)
+	found := fmt.Sprintf("found %d", max(len(servers), working))
+	if len(servers) >= wanted {
 		found += ", but none of " + idle[0].name
 	}
 	if err != nil {
 		found += fmt.Sprintf(" (%v)", err)
 	}
-	switch {
-	case err == nil && len(service.members) == 0 && len(workers) == 0:
+	if err == nil && len(service.members) == 0 && len(workers) == 0 {
 		found += fmt.Sprintf(". Name the program after what it serves, or give --ready %s=URL", p.name)
-	case len(workers) > 0 && !slices.ContainsFunc(w.copiesOf(p), func(c *programCopy) bool { return c.hasWorker(workers) }):
-		found += fmt.Sprintf(". No worker is a process of the command: if they run in containers, give --ready %s=URL", p.name)
 	}
 	return idle[0], fmt.Errorf("waited for %d servers or workers of the group, replicated object or consumer group %q, and %s", wanted, p.name, found)
 }
@@ -209,39 +216,4 @@ func (w *testbed) listeningServers(ctx context.Context, p *program) []python.URI
 		return err
 	})
 	return uris
-}
-
-// workers returns the process ids that the workers of a consumer group have given.  Only the leader knows them, so
-// it asks every node.  It may still list a worker that was killed.
-func (w *testbed) workers(ctx context.Context, group string) []int {
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
-	defer cancel()
-	addresses := w.nodes.Addresses()
-	answers := make([][]string, len(addresses))
-	var wg sync.WaitGroup
-	for i, address := range addresses {
-		uri, err := python.ParseURI("PYRO:" + events.ObjectID + "@" + address)
-		if err != nil || len(w.running([]string{nodeName(i)})) == 0 {
-			continue
-		}
-		wg.Go(func() {
-			proxy := core.NewProxy(uri, w.proxy)
-			defer proxy.Close()
-			_ = proxy.Call(ctx, "subscriber_names", &answers[i], group) // a node that does not answer has no workers
-		})
-	}
-	wg.Wait()
-	var pids []int
-	for _, name := range slices.Concat(answers...) {
-		_, number, _ := strings.CutLast(name, ", pid ")
-		if pid, err := strconv.Atoi(number); err == nil && !slices.Contains(pids, pid) {
-			pids = append(pids, pid)
-		}
-	}
-	return pids
-}
-
-// hasWorker reports whether one of the workers is a process of the copy.
-func (c *programCopy) hasWorker(pids []int) bool {
-	return slices.ContainsFunc(pids, c.latest.Load().Has)
 }

@@ -138,6 +138,22 @@ func TestWorkersOfAnotherCopyDoNotMakeAHangingCopyReady(t *testing.T) {
 	h.awaitHealed(t)
 }
 
+func TestWorkersWithoutAKnownProcessAreCounted(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	for _, name := range []string{"stock", "boxed"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			h := newHangingRestart(t, name)
+			hanging := h.copies[0]
+			if _, err := h.checkCopies(t.Context(), hanging.program, []*programCopy{hanging}, nil); err == nil {
+				t.Errorf("%s counts as ready", hanging.name)
+			}
+			h.awaitHealed(t)
+		})
+	}
+}
+
 func TestRestartedWorkerIsReadyWhileANewerOneIsPaused(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()

@@ -41,6 +41,8 @@ type testbed struct {
 	readyTimeout time.Duration  // time for a program to become ready
 	abort        func(error)    // cuts the run short
 
+	matchedWorkers sync.Map // the names of the workers that were seen to be processes of a program
+
 	mu       sync.Mutex // protects the maps, exited and nodeLink; not held while a process starts or ends
 	down     map[string]bool
 	paused   map[string]bool
