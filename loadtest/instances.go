@@ -9,6 +9,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -250,6 +251,13 @@ func (c *programCopy) logEnd() string {
 	lines = lines[max(0, len(lines)-mostLines):]
 	return fmt.Sprintf("the log of %s ends with:\n    %s", c.name, strings.Join(lines, "\n    "))
 }
+
+// quotedLog matches the lines of a log that logEnd has added to an error text.
+var quotedLog = regexp.MustCompile(`; the log of \S+ ends with:(\n    .*)*`)
+
+// WithoutLogs returns the text of an error or a problem without the lines that it quotes from the logs of programs.
+// It is for a message beside the report, which shows them.
+func WithoutLogs(text string) string { return quotedLog.ReplaceAllString(text, "") }
 
 func readEnd(path string, size int64) ([]byte, error) {
 	f, err := os.Open(path)

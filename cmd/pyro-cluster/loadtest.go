@@ -348,9 +348,12 @@ func missed(rep *report.Report) error {
 			texts = append(texts, fmt.Sprintf("%s is %s", c.Want, c.Got))
 		}
 	}
-	problems := rep.Problems
+	var problems []string
 	if len(texts) > 0 {
-		problems = append([]string{"the SLO is missed: " + strings.Join(texts, ", ")}, problems...)
+		problems = append(problems, "the SLO is missed: "+strings.Join(texts, ", "))
+	}
+	for _, problem := range rep.Problems {
+		problems = append(problems, loadtest.WithoutLogs(problem))
 	}
 	return env.Fail(env.ExitFailed, errors.New(strings.Join(problems, "; ")), "")
 }

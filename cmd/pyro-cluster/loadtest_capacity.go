@@ -90,5 +90,6 @@ func (f *capacityFlags) search(e *env.Env, cmd *cobra.Command, args []string) er
 	if err := errors.Join(err, printReport(e, cmd.OutOrStdout(), result)); err != nil || result.OK {
 		return err
 	}
-	return env.Fail(env.ExitFailed, errors.New(strings.Join(result.Problems, "; ")), "")
+	problems := loadtest.WithoutLogs(strings.Join(result.Problems, "\n")) // each line of an error is a problem
+	return env.Fail(env.ExitFailed, errors.New(strings.ReplaceAll(problems, "\n", "; ")), "")
 }

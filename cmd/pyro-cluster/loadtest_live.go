@@ -126,7 +126,7 @@ func (l *live) Fault(e fault.Event) {
 
 func faultText(e fault.Event) string {
 	if e.Err != nil {
-		return e.Err.Error()
+		return loadtest.WithoutLogs(e.Err.Error())
 	}
 	if e.Spec.Kind.IsRolling() {
 		return fmt.Sprintf("fault %s has replaced %s in %.1f s", e.Spec, strings.Join(e.Targets, ", "), e.Took.Seconds())

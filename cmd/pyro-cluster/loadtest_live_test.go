@@ -1,9 +1,11 @@
 package main
 
 import (
+	"errors"
 	"strings"
 	"testing"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/fault"
 	"github.com/pyro-cluster/pyro-cluster/internal/loadtest/report"
 	"github.com/pyro-cluster/pyro-cluster/loadtest"
 )
@@ -17,5 +19,19 @@ func TestLiveFailure(t *testing.T) {
 	l.Interval(report.Interval{From: 10, To: 20, Good: 1_000_000}, "run")
 	if n := strings.Count(out.String(), "failed so far 1\n"); n != 2 {
 		t.Errorf("got %q, want one failed call in both lines", out.String())
+	}
+}
+
+// The report shows the log, so neither the progress nor the command's error repeats it.
+func TestLogOfAFailedRolloutIsNotRepeated(t *testing.T) {
+	t.Parallel()
+	const reason = "replace bank1: bank1 exited by itself (exit code 3)"
+	err := errors.New(reason + "; the log of bank1 ends with:\n    starting\n    out of luck")
+	var out strings.Builder
+	newLive(&out, &loadtest.Config{}, nil).Fault(fault.Event{Err: err})
+	for _, text := range []string{out.String(), missed(&report.Report{Problems: []string{err.Error()}}).Error()} {
+		if !strings.Contains(text, reason) || strings.Contains(text, "out of luck") {
+			t.Errorf("got %q, want only %q", text, reason)
+		}
 	}
 }
