@@ -63,6 +63,7 @@ func (c *Config) parseSpawn(needsTestServers bool) error {
 	}
 	keys := newSpawnKeys()
 	var ofTestServers []string
+	var orProgram string // the remedy if a number that reads as a size is meant as the copies of a program
 	for part := range strings.SplitSeq(c.Spawn, ",") {
 		name, value, _ := strings.Cut(strings.TrimSpace(part), "=")
 		var err error
@@ -70,6 +71,9 @@ func (c *Config) parseSpawn(needsTestServers bool) error {
 			err = keys.set(name, value)
 			if err != nil && slices.Contains(spawnOptions, name) {
 				err = fmt.Errorf("%w; if %s is your program, add --command '%[2]s=COMMAND'", err, name)
+			}
+			if name == "state" && strings.Trim(value, "0123456789") == "" {
+				orProgram = "; if state is your program, add --command 'state=COMMAND'"
 			}
 			if name != "nodes" {
 				ofTestServers = append(ofTestServers, name)
@@ -87,13 +91,13 @@ func (c *Config) parseSpawn(needsTestServers bool) error {
 	build := keys.spawn
 	if c.hasPrograms() || !needsTestServers {
 		if len(ofTestServers) > 0 {
-			return fmt.Errorf("--spawn has %s, which is for test servers, and this run tests your own: leave it out", ofTestServers[0])
+			return fmt.Errorf("--spawn has %s, which is for test servers, and this run tests your own: leave it out%s", ofTestServers[0], orProgram)
 		}
 		build = keys.nodesAlone
 	}
 	s, err := build()
 	if err != nil {
-		return fmt.Errorf("--spawn %w", err)
+		return fmt.Errorf("--spawn %w%s", err, orProgram)
 	}
 	c.spawn = &s
 	return nil

@@ -81,6 +81,21 @@ func TestProgramNamedLikeAnOptionOfTestServers(t *testing.T) {
 	}
 }
 
+func TestProgramNamedLikeAnOptionLacksItsCommand(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"library", "mode", "state"} {
+		for _, load := range []string{"", "call: PYRONAME:bank total", "script: " + fileWith(t, "load.py", "")} {
+			s, err := scenarioOf(t, "spawn: nodes=1,"+name+"=2\n"+load)
+			if err == nil {
+				_, err = s.Config(asText)
+			}
+			if want := "add --command '" + name + "=COMMAND'"; err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("%s with %q: got %v, want %q in it", name, load, err, want)
+			}
+		}
+	}
+}
+
 func TestPausedCopyIsNotReady(t *testing.T) {
 	t.Parallel()
 	w := &testbed{paused: map[string]bool{"bank1": true}, readyTimeout: readyTimeout}
