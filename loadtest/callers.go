@@ -2,12 +2,15 @@ package loadtest
 
 import (
 	"context"
+	"fmt"
+	"maps"
 	"math"
 	"slices"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/openfiles"
+	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
 // maxCallers is the practical limit for one machine.
@@ -57,25 +60,61 @@ func (c *Config) callersFor(rate float64, files openfiles.Limit) int {
 	return max(int(min(math.Round(margin*rate*c.Timeout.Seconds()), float64(most))), fewCallers)
 }
 
-// spareStockServers lowers the default of --callers if a member does not confirm that it has room for more
-// connections.  A stock server has a thread for each, and would refuse the calls that pile up in a stall.
-func (t *target) spareStockServers(ctx context.Context) error {
-	c := t.cfg
-	if !c.hasDefaultCallers || c.Callers == fewCallers {
+// spareStockServers notes whether a server does not confirm that it has room for more connections, and then lowers
+// the default of --callers.  A stock server has a thread for each, and would refuse the calls that pile up in a stall.
+func (r *run) spareStockServers(ctx context.Context) error {
+	c := r.cfg
+	if len(c.steps) == 0 { // a closed loop has few callers, and never needs more
 		return nil
 	}
-	members, err := t.members(ctx)
+	if c.ViaRouter && !c.hasDefaultCallers { // mere advice is no reason to bypass the router
+		return nil
+	}
+	servers, opts, err := r.calledServers(ctx)
 	if err != nil {
 		return err
 	}
-	stock := selectMembers(ctx, members, func(ctx context.Context, m failover.Member) bool {
-		proxy := core.NewProxy(m.URI, c.object())
+	stock := selectMembers(ctx, servers, func(ctx context.Context, m failover.Member) bool {
+		proxy := core.NewProxy(m.URI, opts)
 		defer proxy.Close()
 		hasRoom, err := proxy.CheckHealth(ctx, m.URI.Object)
 		return err == nil && !hasRoom
 	})
-	if len(stock) > 0 {
-		c.Callers = fewCallers
+	r.hasStockServers = len(stock) > 0
+	if r.hasStockServers && c.hasDefaultCallers {
+		c.Callers = max(fewCallers, c.Processes)
 	}
 	return nil
+}
+
+// calledServers returns the servers that the load may call, as far as they are known, and how to reach them.
+func (r *run) calledServers(ctx context.Context) ([]failover.Member, core.ProxyOptions, error) {
+	c := r.cfg
+	switch {
+	case c.hasScript() && r.testbed != nil:
+		servers, err := r.testbed.registeredServers(ctx)
+		return servers, r.testbed.proxy, err
+	case c.hasScript() && c.Target == "":
+		return nil, core.ProxyOptions{}, nil
+	}
+	members, err := r.target.members(ctx)
+	return members, c.object(), err
+}
+
+// registeredServers returns one object at each address that the spawned nodes have a name for.
+func (w *testbed) registeredServers(ctx context.Context) ([]failover.Member, error) {
+	ctx, cancel := context.WithTimeout(ctx, serviceTimeout)
+	defer cancel()
+	entries, err := w.names.List(ctx, naming.Query{})
+	if err != nil {
+		return nil, fmt.Errorf("list the servers of the programs: %w", err)
+	}
+	servers := map[string]failover.Member{}
+	for _, entry := range entries {
+		_, address := entry.URI.Address()
+		if entry.URI.Protocol == "PYRO" && !slices.Contains(w.nodes.Addresses(), address) {
+			servers[address] = failover.Member{URI: entry.URI}
+		}
+	}
+	return slices.Collect(maps.Values(servers)), nil
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -88,5 +89,51 @@ func TestDefaultCallersSpareAStockServer(t *testing.T) {
 		if rep.Load.Callers != test.want {
 			t.Errorf("%s%s: %d callers, want %d", test.target, test.spawn, rep.Load.Callers, test.want)
 		}
+	}
+}
+
+const stockServer = `
+import Pyro5.api
+daemon = Pyro5.api.Daemon()
+Pyro5.api.locate_ns().register("shop", daemon.register(Pyro5.api.expose(type("Shop", (), {"ping": lambda self: None}))))
+daemon.requestLoop()
+`
+
+func TestDefaultCallersOfAScriptSpareAStockServer(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	script := fileWith(t, "load.py", "from pyro_cluster import load\n@load.task\ndef rest(): pass\n")
+	for source, want := range map[string]int{
+		stockServer: 64,
+		"import pyro_cluster as pc\nclass Shop:\n    def ping(self): pass\npc.serve('shop', Shop())": 220,
+	} {
+		rep, _ := runOf(t, config(t, func(s *Settings) {
+			s.Script, s.Python, s.Rate, s.Duration = script, e2e.Python(t), "20", 200*time.Millisecond
+			s.Spawn, s.Commands = "nodes=1,shop=1", []string{"shop=" + e2e.Python(t) + " " + fileWith(t, "shop.py", source)}
+		}))
+		if rep.Load.Callers != want {
+			t.Errorf("%d callers, want %d, for\n%s", rep.Load.Callers, want, source)
+		}
+	}
+}
+
+// The one caller is too few for the rate, and as many as the run needs would be too many for the server.
+func TestAdviceOnCallersMindsAStockServer(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	script := fileWith(t, "load.py", "import time\nfrom pyro_cluster import load\n@load.task\ndef rest(): time.sleep(0.5)\n")
+	rep, _ := runOf(t, config(t, func(s *Settings) {
+		s.Script, s.Python, s.Rate, s.Duration, s.Callers = script, e2e.Python(t), "300", 2*time.Second, 1
+		s.Warmup, s.Drain = 0, time.Second
+		s.Spawn, s.Commands = "nodes=1,shop=1", []string{"shop=" + e2e.Python(t) + " " + fileWith(t, "shop.py", stockServer)}
+	}))
+	var text strings.Builder
+	if err := rep.WriteText(&text); err != nil {
+		t.Fatal(err)
+	}
+	words := strings.Join(strings.Fields(text.String()), " ")
+	advised := strings.Count(words, "give --callers") + strings.Count(words, "raise --callers")
+	if advised == 0 || strings.Count(words, "PYRO_THREADPOOL_SIZE") != advised {
+		t.Errorf("more callers are advised without more threads:\n%s", &text)
 	}
 }

@@ -66,7 +66,7 @@ func (c *Config) checkClients() error {
 // startClients starts the clients of --client, and returns a caller that uses them in turn.
 func (r *run) startClients(ctx context.Context, nodes []string) (caller, error) {
 	c := r.cfg
-	if err := r.target.spareStockServers(ctx); err != nil {
+	if err := r.spareStockServers(ctx); err != nil {
 		return nil, err
 	}
 	if !c.pythonClients() {

@@ -55,6 +55,9 @@ func (r *run) report(ctx context.Context, m *measurement, members []failover.Mem
 	if rep.Attempts == nil && c.pythonClients() {
 		r.problem(false, "the Python package did not report its attempts, so members and retries are left out: install that of this version")
 	}
+	hasLittleRoom := r.hasStockServers && rep.Generator.NeededCallers > fewCallers
+	rep.Generator.NeedsRoom = hasLittleRoom || hasRefusedConnections(rep)
+	m.callersProviso = rep.Generator.CallersProviso()
 	rep.MeasureRecovery()
 	r.doubts(m)
 	r.doubtWarmup(rep)
@@ -90,11 +93,11 @@ func (r *run) doubts(m *measurement) {
 	case s.Growth > 0:
 		why := "lower --rate"
 		if s.Begun < s.Due {
-			why += fmt.Sprintf(", or raise --callers: only %d of %d calls had begun when the load ended", s.Begun, s.Due)
+			why += fmt.Sprintf(", or raise --callers%s: only %d of %d calls had begun when the load ended", m.callersProviso, s.Begun, s.Due)
 		}
 		r.overload("the offered rate was not sustained: the backlog grew, and latency with it by %.0f ms each second: %s", 1e3*s.Growth, why)
 	case !s.Kept():
-		why := "lower --rate, or raise --callers"
+		why := "lower --rate, or raise --callers" + m.callersProviso
 		switch {
 		case float64(s.Lag.TotalCount()) >= 0.99*float64(s.Due): // these calls found a free caller
 			why = "callers were free, but the generator was late: run it on an idle machine"

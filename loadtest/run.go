@@ -59,6 +59,8 @@ type run struct {
 	rest      *rest    // nil unless the run is one of several trials on the same target
 	finalRest *rest    // nil if nothing follows the load
 
+	hasStockServers bool // the load calls a server that may have room for only a few connections
+
 	beginning sync.Mutex // keeps the spans of phases and the entries of faults in the same order
 
 	mu           sync.Mutex // protects what follows, and orders calls of progress
@@ -315,6 +317,8 @@ type measurement struct {
 	// short is why the run ended early or is invalid, such as a fault that could not be injected or
 	// undone.
 	short error
+	// callersProviso follows any advice to raise --callers.
+	callersProviso string
 }
 
 // measure generates the load and injects the faults concurrently.

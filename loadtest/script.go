@@ -77,7 +77,10 @@ func (r *run) startScript(ctx context.Context) error {
 		c.works = append(c.works, Work{Kind: workTask + ":" + task.Name, Weight: task.Weight})
 		s.expected[task.Name] = new(atomic.Int64)
 	}
-	return c.checkWorksOfSLO()
+	if err := c.checkWorksOfSLO(); err != nil {
+		return err
+	}
+	return r.spareStockServers(ctx)
 }
 
 func openLog(dir, name string) (*os.File, error) {

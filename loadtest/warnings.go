@@ -14,6 +14,10 @@ import (
 // Warnings do not fail the run.
 func addWarnings(rep *report.Report) {
 	warnOfWaits(rep)
+	if hasRefusedConnections(rep) {
+		rep.Warnings = append(rep.Warnings, fmt.Sprintf("a server had no room for the connections of up to %d callers: "+
+			"raise its limit (PYRO_THREADPOOL_SIZE in stock Pyro5), or give fewer --callers", rep.Load.Callers))
+	}
 	if rep.Generator.GrowingWork != "" {
 		rep.Warnings = append(rep.Warnings, "the latency of "+rep.Generator.GrowingWork+
 			" kept growing, so a longer run would do worse: lower --rate, or speed up what it waits for")
@@ -22,6 +26,11 @@ func addWarnings(rep *report.Report) {
 		warnOfTasksThatNeverReturned(rep)
 		warnOfIdleKills(rep)
 	}
+}
+
+// hasRefusedConnections reports whether calls failed because a server had reached its limit of connections.
+func hasRefusedConnections(rep *report.Report) bool {
+	return slices.ContainsFunc(rep.Messages, func(m report.Message) bool { return strings.Contains(m.Text, "no free workers") })
 }
 
 // callersToAdvise adds a margin to the callers that a run has needed, since the next run will differ.
@@ -43,8 +52,8 @@ func warnOfWaits(rep *report.Report) {
 		return
 	}
 	text := fmt.Sprintf("%d of %d calls had to wait in the generator, because --callers is %d and all were busy. "+
-		"Latencies and recovery times include that wait: give --callers %d to measure the target alone",
-		g.Waited, g.Due, rep.Load.Callers, g.NeededCallers)
+		"Latencies and recovery times include that wait: give --callers %d to measure the target alone%s",
+		g.Waited, g.Due, rep.Load.Callers, g.NeededCallers, g.CallersProviso())
 	hasMissed := slices.ContainsFunc(rep.SLO, func(c report.Check) bool { return !c.OK })
 	if hasMissed {
 		rep.Problems = append(rep.Problems, text)

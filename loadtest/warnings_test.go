@@ -56,3 +56,16 @@ func TestWaitsForACaller(t *testing.T) {
 		}
 	}
 }
+
+func TestRefusedConnectionsAreExplained(t *testing.T) {
+	t.Parallel()
+	rep := &report.Report{
+		Load:     report.Load{Callers: 250},
+		Messages: []report.Message{{Text: "connection rejected: no free workers, increase server threadpool size"}},
+		SLO:      []report.Check{{Want: "errors=0"}},
+	}
+	addWarnings(rep)
+	if !strings.Contains(strings.Join(rep.Warnings, ""), "give fewer --callers") {
+		t.Errorf("got %q", rep.Warnings)
+	}
+}

@@ -160,13 +160,14 @@ func (s Search) byRate() []Trial {
 
 func (c *Capacity) headline() string {
 	var parts []string
-	neededCallers := 0
+	var g Generator
 	for _, s := range c.Searches {
 		parts = append(parts, s.headline())
-		neededCallers = max(neededCallers, s.NeededCallers)
+		g.NeededCallers = max(g.NeededCallers, s.NeededCallers)
+		g.NeedsRoom = g.NeedsRoom || slices.ContainsFunc(s.Trials, func(t Trial) bool { return t.Generator.NeedsRoom })
 	}
-	if neededCallers > 0 {
-		parts = append(parts, describeWaits(neededCallers))
+	if g.NeededCallers > 0 {
+		parts = append(parts, describeWaits(g))
 	}
 	return strings.Join(parts, "; ") + describeDropped(c.DroppedSLO)
 }
@@ -185,7 +186,7 @@ func (c *Capacity) caveats() []string {
 	}
 	if t, found := c.firstQueued(); found {
 		caveats = append(caveats, fmt.Sprintf("From %s calls/s on, calls queued in the generator, where the target cannot shed them. "+
-			"To overload the target itself, raise --callers (%d) to the rate times --timeout.", formatNumber(t.Rate), t.Callers))
+			"To overload the target itself, raise --callers (%d) to the rate times --timeout%s.", formatNumber(t.Rate), t.Callers, t.Generator.CallersProviso()))
 	}
 	for _, s := range c.Searches {
 		decisive := slices.IndexFunc(s.Trials, func(t Trial) bool { return t.OK && t.Rate == s.Rate })

@@ -183,8 +183,9 @@ func checkCallers(runs []*Report) error {
 	for _, r := range runs {
 		other := slices.IndexFunc(runs, func(o *Report) bool { return o.Load.Callers != r.Load.Callers })
 		if r.Generator.Waited > 0 && other >= 0 {
-			return fmt.Errorf("calls waited for a free caller in a run with --callers %d, and another run has --callers %d: repeat the first with --callers %d",
-				r.Load.Callers, runs[other].Load.Callers, r.Generator.NeededCallers)
+			return fmt.Errorf("calls waited for a free caller in a run with --callers %d, and another run has --callers %d: "+
+				"repeat the other with --callers %[1]d, or the first with --callers %[3]d%s",
+				r.Load.Callers, runs[other].Load.Callers, r.Generator.NeededCallers, r.Generator.CallersProviso())
 		}
 	}
 	return nil

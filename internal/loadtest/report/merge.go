@@ -141,6 +141,7 @@ func (m *merger) load() {
 		g.Unsent += o.Unsent
 		g.Waited += o.Waited
 		g.NeededCallers = max(g.NeededCallers, o.NeededCallers) // the flag is given to each generator
+		g.NeedsRoom = g.NeedsRoom || o.NeedsRoom
 		g.GrowingWork = cmp.Or(g.GrowingWork, o.GrowingWork)
 		g.Kept = g.Kept && o.Kept
 		g.Saturated = g.Saturated || o.Saturated

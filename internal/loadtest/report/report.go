@@ -138,8 +138,18 @@ type Generator struct {
 	Waited int64 `json:"waited,omitempty"`
 	// NeededCallers is the --callers that would have avoided those waits, with a margin.
 	NeededCallers int `json:"needed_callers,omitempty"`
+	// NeedsRoom says that a server may refuse the connections of more callers, or has already refused some.
+	NeedsRoom bool `json:"needs_room,omitempty"`
 	// GrowingWork names a workload whose latency grew steadily although that of the whole mix did not.
 	GrowingWork string `json:"growing_work,omitempty"`
+}
+
+// CallersProviso is the text that follows any advice to raise --callers.  It is empty if the servers have room for them.
+func (g Generator) CallersProviso() string {
+	if !g.NeedsRoom {
+		return ""
+	}
+	return ", but first let the servers admit that many connections (PYRO_THREADPOOL_SIZE in stock Pyro5)"
 }
 
 // Counts are numbers of calls, and their latency.  A call of the warm-up that fails during the recording

@@ -47,13 +47,13 @@ func (r *Report) headline() string {
 		text += "; THE GENERATOR WAS SATURATED, so the target may be faster than this"
 	}
 	if r.Generator.Waited > 0 {
-		text += "; " + describeWaits(r.Generator.NeededCallers)
+		text += "; " + describeWaits(r.Generator)
 	}
 	return text + describeDropped(r.DroppedSLO)
 }
 
-func describeWaits(neededCallers int) string {
-	return fmt.Sprintf("calls waited for a free caller, so the target may be faster: give --callers %d", neededCallers)
+func describeWaits(g Generator) string {
+	return fmt.Sprintf("calls waited for a free caller, so the target may be faster: give --callers %d%s", g.NeededCallers, g.CallersProviso())
 }
 
 const whyDropped = "only the last --slo counts"

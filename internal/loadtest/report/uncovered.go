@@ -44,9 +44,6 @@ func (r *Report) describeUncoveredErrors(slo SLO) string {
 	}
 	text += fmt.Sprintf(". In all, %s of %s calls failed: to tolerate some, give a limit such as --slo 'errors<1%%'",
 		formatInt(r.Total.Failed()), formatInt(r.Total.ended()))
-	if slices.ContainsFunc(r.Messages, func(m Message) bool { return strings.Contains(m.Text, "no free workers") }) {
-		text += fmt.Sprintf(". A server had no room for the connections of up to %d callers: raise its limit, or give fewer --callers", r.Load.Callers)
-	}
 	return text
 }
 

@@ -34,7 +34,8 @@ func limit(trials []report.Trial, high float64, opts Options) (report.Limit, str
 		return report.LimitSLO, missed
 	}
 
-	missed += fmt.Sprintf(", where %d of %d calls waited for a free caller: raise --callers from %d to %d", g.Waited, g.Due, failed.Callers, g.NeededCallers)
+	missed += fmt.Sprintf(", where %d of %d calls waited for a free caller: raise --callers from %d to %d%s",
+		g.Waited, g.Due, failed.Callers, g.NeededCallers, g.CallersProviso())
 	// An overloaded target occupies all callers too.  So they are the limit only if the target kept up, or if
 	// by Little's law they would be too few even without a queue.
 	targetKeptUp := g.Kept && g.GrowingWork == "" && failed.Failed == 0
