@@ -38,12 +38,13 @@ func (s *state) checkSavedField() (foreign []string, err error) {
 	if t.Kind() != reflect.Pointer || t.Elem().Kind() != reflect.Struct || !json.Valid(s.initial) {
 		return nil, nil
 	}
-	fields := reflect.VisibleFields(t.Elem())
-	suspects := slices.DeleteFunc(slices.Clone(fields), func(f reflect.StructField) bool {
+	// The fields of the object itself must not be read, because other goroutines may be using those that hold no state.
+	fields := slices.DeleteFunc(reflect.VisibleFields(t.Elem()), isHandle)
+	isSuspect := func(f reflect.StructField) bool {
 		foreign, err := omissionsOf(f)
-		return err == nil && len(foreign) == 0
-	})
-	if len(fieldsWithJSON(s.object, suspects, s.initial)) == 0 {
+		return (err != nil || len(foreign) > 0) && mayBeJSONOf(f.Type, s.initial)
+	}
+	if !slices.ContainsFunc(fields, isSuspect) {
 		return nil, nil
 	}
 	// Empty fields look alike, and so does a Snapshot that copies them into other types.
@@ -71,17 +72,25 @@ func omissionsOf(f reflect.StructField) (foreign []string, err error) {
 	return jsonstate.CheckOmissions(reflect.PointerTo(f.Type), f.Name)
 }
 
-// fieldsWithJSON returns those fields of an object whose JSON is the snapshot.  It does not read what may be a handle,
-// which other goroutines may be using.
+// isHandle reports whether a field is tagged as holding no state, or has a type that the program does not declare.
+func isHandle(f reflect.StructField) bool {
+	t := f.Type
+	if t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	return f.Tag.Get("json") == "-" || t.Kind() == reflect.Interface || authorship.IsForeign(t)
+}
+
+// mayBeJSONOf reports whether a snapshot is the JSON of some value of type t.
+func mayBeJSONOf(t reflect.Type, snapshot []byte) bool {
+	defer func() { _ = recover() }() // The program may never call the UnmarshalJSON of a field.
+	value := reflect.New(t).Interface()
+	return json.Unmarshal(snapshot, value) == nil && isSameJSON(snapshot, plainJSON(value))
+}
+
+// fieldsWithJSON returns those fields of an object whose JSON is the snapshot.
 func fieldsWithJSON(object Object, fields []reflect.StructField, snapshot []byte) (found []reflect.StructField) {
 	for _, f := range fields {
-		t := f.Type
-		if t.Kind() == reflect.Pointer {
-			t = t.Elem()
-		}
-		if f.Tag.Get("json") == "-" || t.Kind() == reflect.Interface || authorship.IsForeign(t) {
-			continue
-		}
 		if pointer := jsonstate.FieldPointer(object, f.Index); pointer != nil && isSameJSON(snapshot, plainJSON(pointer)) {
 			found = append(found, f)
 		}

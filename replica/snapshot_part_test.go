@@ -75,3 +75,27 @@ func TestOmissionsOfOwnSnapshots(t *testing.T) {
 type countingMessage struct{ Uses atomic.Int64 }
 
 func (*countingMessage) ProtoReflect() {}
+
+// watchedGauge notes when it is read.
+type watchedGauge struct{ isRead bool }
+
+func (g *watchedGauge) MarshalJSON() ([]byte, error) { g.isRead = true; return []byte("0"), nil }
+
+type gauges struct {
+	Load  watchedGauge
+	since int
+}
+
+type savesBesideGauges struct {
+	savesField[map[string]int]
+	gauges *gauges
+}
+
+// Other goroutines may be writing to such a field, and reading a map meanwhile would end the process.
+func TestFieldOutsideTheSnapshotIsNotRead(t *testing.T) {
+	t.Parallel()
+	object := &savesBesideGauges{gauges: new(gauges)}
+	if err := newState(object, nil, slog.New(slog.DiscardHandler)).checkOmittedFields(); err != nil || object.gauges.Load.isRead {
+		t.Errorf("got %v with isRead %t, want no error and no read", err, object.gauges.Load.isRead)
+	}
+}
