@@ -56,6 +56,7 @@ func TestOmissionsOfOwnSnapshots(t *testing.T) {
 		"a nil slice":          {&savesField[[]*pricedItem]{}, "leaves out saved[].price,"},
 		"a counter in a field": {&savesField[counters]{}, "the content of saved.Next,"},
 		"a counter":            {&savesWhole[atomic.Int64]{}, "the content of Value,"},
+		"a stored counter":     {&savesWhole[atomic.Int64]{}, "a new JSON name"},
 		"lists":                {&savesWhole[map[int]*list.List]{}, "the content of Value[],"},
 
 		"a whole field":          {&savesField[map[string]int]{}, ""},

@@ -43,8 +43,9 @@ func (w *walker) containerError() error {
 	if len(w.containers) == 0 {
 		return nil
 	}
-	return fmt.Errorf(`the object's JSON leaves out the content of %s, so a restart would lose it: use a plain type such as an int64, `+
-		`a slice or a map, wrap it in a type with MarshalJSON and UnmarshalJSON, or tag it json:"-" if it holds no state`,
+	return fmt.Errorf(`the object's JSON leaves out the content of %s, so a restart would lose it: tag it json:"-" if it holds no state, `+
+		`or else use a plain type such as an int64, a slice or a map, or a wrapper with MarshalJSON and UnmarshalJSON, `+
+		`and give the field a new JSON name, since stored snapshots have {} under the old one`,
 		strings.Join(slices.Compact(w.containers), ", "))
 }
 
