@@ -19,6 +19,8 @@ def _resembles(name: str, variable: str) -> bool:
     name = name.upper()
     if name.startswith(variable):
         return True
+    if name[:1] != variable[0]:  # CLUSTER_TLS_CA is as likely to be another program's.
+        return False
     matcher = difflib.SequenceMatcher(None, name, variable)
     return matcher.quick_ratio() >= _MIN_SIMILARITY and matcher.ratio() >= _MIN_SIMILARITY
 

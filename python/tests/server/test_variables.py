@@ -153,6 +153,13 @@ def test_a_misspelt_ca_does_not_send_a_secret_in_plain_text(shared_cluster, monk
         pc.connect(shared_cluster.address, secret="made up")
 
 
+@pytest.mark.parametrize("name", ["CLUSTER_TLS_CA", "MYCLUSTER_TLS_CA"])
+def test_the_ca_of_another_program_is_no_misspelling(server, monkeypatch, name):
+    monkeypatch.setenv(name, "ca.pem")
+    with server("plain"):
+        pass
+
+
 def test_a_client_with_an_empty_ca_warns_before_it_sends_its_secret(shared_cluster, monkeypatch, caplog):
     monkeypatch.setenv("PCLUSTER_TLS_CA", "")
     with pc.connect(shared_cluster.address, secret="made up", lazy=True):
