@@ -36,8 +36,8 @@ func readEnvironment(nodes []string) (*environment, error) {
 	if e.toNodes, err = e.ToNodes(); err != nil {
 		return nil, err
 	}
-	if mistake := e.sources.Mistake("tls-ca"); mistake != "" && e.CA == "" {
-		e.Logger.Warn("connections do not use TLS, because " + mistake)
+	if _, isSet := e.sources.Variables["PCLUSTER_TLS_CA"]; isSet && e.CA == "" {
+		e.Logger.Warn("connections do not use TLS, because PCLUSTER_TLS_CA is empty")
 	}
 	return e, nil
 }

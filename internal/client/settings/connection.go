@@ -4,14 +4,10 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"maps"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/parse"
-	"github.com/pyro-cluster/pyro-cluster/internal/base/text/spelling"
-	"github.com/pyro-cluster/pyro-cluster/internal/base/text/textfile"
 	"github.com/pyro-cluster/pyro-cluster/internal/client/nodelist"
 )
 
@@ -70,25 +66,4 @@ func (v Values) spell(key string) string {
 		return fmt.Sprintf("%s of context %s", key, v.Context)
 	}
 	return variableOf(key)
-}
-
-// maxTypos is the distance up to which a variable counts as a misspelling.
-const maxTypos = 2
-
-// Mistake describes a variable that was probably meant to set a key, but is empty or misspelt.  It returns ""
-// if there is none.
-func (s Sources) Mistake(key string) string {
-	own := variableOf(key)
-	if value, isSet := s.Variables[own]; isSet {
-		if textfile.Trim(value) == "" {
-			return own + " is empty"
-		}
-		return ""
-	}
-	for _, name := range slices.Sorted(maps.Keys(s.Variables)) {
-		if spelling.Distance(own, name) <= maxTypos {
-			return fmt.Sprintf("%s sets nothing: did you mean %s?", name, own)
-		}
-	}
-	return ""
 }

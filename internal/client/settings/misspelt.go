@@ -10,6 +10,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/base/text/spelling"
 )
 
+// maxTypos is the distance up to which a variable counts as a misspelling.
+const maxTypos = 2
+
 // serviceVariable matches what Kubernetes sets for each service, whose name may be one such as pcluster-tls-ca.
 var serviceVariable = regexp.MustCompile(`_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT(_\d+_\w+)?)$`)
 

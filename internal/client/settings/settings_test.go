@@ -100,18 +100,6 @@ func TestGivenNodesGetNoCredentialsOfAContext(t *testing.T) {
 	}
 }
 
-func TestMistake(t *testing.T) {
-	t.Parallel()
-	for name, isMistake := range map[string]bool{
-		"PCLUSTER_TLS_CA": true, "PCLUSTER_TLS_CA_FILE": true, "PCLUSTER_TSL_CA": true,
-		"PCLUSTER_TLS": false, "PCLUSTER_TLS_CERT": false, "PCLUSTER_TLS_KEY": false,
-	} {
-		if got := (settings.Sources{Variables: map[string]string{name: ""}}).Mistake("tls-ca"); (got != "") != isMistake {
-			t.Errorf("%s: got %q", name, got)
-		}
-	}
-}
-
 func TestCheckSpelling(t *testing.T) {
 	t.Parallel()
 	for names, want := range map[string]string{
