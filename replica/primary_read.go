@@ -75,7 +75,7 @@ func (p *primary) readAtomically(ctx context.Context, method string, arrived tim
 	defer func() { // f may panic.
 		began := time.Now()
 		after, _ := p.state.snapshotObject()
-		isSame := isSameState(before, after)
+		isSame := p.state.mayBeSame(before, after)
 		record.checks++
 		record.debt = (cost + time.Since(began)) * (checkShare + 1) // The check itself counts as time of this read.
 		if isSame || !p.dropChange(ctx, record, before, bytes.Clone(after)) {
@@ -105,7 +105,7 @@ func (p *primary) dropChange(ctx context.Context, record *readRecord, before, af
 	err := s.restoreObject(before)
 	if err == nil && !record.hasFailed && after != nil {
 		// A snapshot may have a part that changes seldom and that no Restore sets back, such as the date.
-		if again, _ := s.snapshotObject(); !isSameState(before, again) {
+		if again, _ := s.snapshotObject(); !s.mayBeSame(before, again) {
 			p.stopCheckingReads()
 			if err = s.restoreObject(after); err == nil {
 				return false
@@ -125,9 +125,10 @@ func (p *primary) stopCheckingReads() {
 	p.logger.Warn("read-only methods are not checked, because Snapshot is not deterministic or Restore does not reproduce it")
 }
 
-// isSameState reports whether two snapshots may be those of one state.  b is nil if there is none.
-func isSameState(a, b []byte) bool {
-	if bytes.Equal(a, b) || isPermutation(a, b) {
+// mayBeSame reports whether two snapshots may be those of one state.  b is nil if there is none.
+func (s *state) mayBeSame(a, b []byte) bool {
+	_, isSorted := s.object.(jsonObject) // A program's own Snapshot may write a map in any order.
+	if bytes.Equal(a, b) || !isSorted && isPermutation(a, b) {
 		return true
 	}
 	valueA, okA := parseExactly(a)

@@ -21,6 +21,7 @@ type kiosk struct {
 	Stock   map[string]int
 	Notes   map[string]string
 	Extra   any
+	Queue   []string
 	cache   map[string]int `json:"-"`
 }
 
@@ -34,6 +35,8 @@ func (k *kiosk) Look(how string) int {
 	switch how {
 	case "count":
 		k.Tickets++
+	case "rotate":
+		k.Queue = append(k.Queue[1:], k.Queue[0])
 	case "spoil":
 		k.Extra = make(chan int)
 	case "panic":
@@ -93,6 +96,16 @@ func TestReadThatChangesTheStateFails(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestReadThatReordersTheStateFails(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		a := newKiosks(t).start(&kiosk{Queue: []string{"ann", "bob"}})
+		if got, err := a.call(t.Context(), "look", "rotate"); err == nil || !strings.Contains(err.Error(), "look() is declared ReadOnly") {
+			t.Errorf("got %v, %v, want a refusal", got, err)
+		}
+	})
 }
 
 func TestCorrectReadsSucceed(t *testing.T) {
