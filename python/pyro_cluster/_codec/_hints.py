@@ -46,6 +46,8 @@ class Hint:
         self._name, self._for_http, self._is_lenient = name, for_http, is_lenient
         try:
             shape, self.is_left_to_pydantic = shape_of(hint, _pydantic, for_http)
+            if not for_http:
+                _pydantic.check_validators(shape)
         except TypeError as error:
             raise TypeError(f"{name} has an unsupported type hint: {error}") from error.__cause__
         _pydantic.choose_result_validators(shape)

@@ -7,6 +7,7 @@ import datetime as dt
 import itertools
 import math
 import uuid
+import zoneinfo
 from dataclasses import dataclass, field
 from decimal import Decimal
 from typing import Annotated, Any
@@ -184,33 +185,29 @@ class Inherited(Payment):
 
 
 @pytest.mark.parametrize("cls", [Payment, Inherited])
-@pytest.mark.parametrize("with_class", [True, False])
-def test_the_validators_of_a_standard_dataclass_run(service, cls, with_class):
-    def send(*fields):
-        return service.argument(list[cls | None], [cls(*fields), None], with_class)[0]
-
-    assert send(Decimal("2.50"), "USD") == cls(Decimal("2.50"), "usd")
-    pytest.raises(pc.InvalidArgument, send, Decimal(-5)).match(r"value\[0\]\.price: .*it must be positive")
-    pytest.raises(pc.InvalidArgument, send, Decimal(500), "usd").match("too much")
-    assert service.result(cls, cls(Decimal(1))) == cls(Decimal(1))
+def test_a_standard_dataclass_with_validators_is_refused(service, cluster, cls):
+    advice = rf"validators of {cls.__name__} would not run.*__post_init__.*pydantic.dataclasses.dataclass"
+    for hint in cls, list[cls | None], dataclasses.make_dataclass("Order", [("payment", cls)]):
+        pytest.raises(TypeError, service.argument, hint, None).match(advice)
+        pytest.raises(TypeError, cluster.subscribe, "payments", type=hint).match(advice)
 
 
-@pytest.mark.parametrize(
-    ("hint", "members"),
-    [
-        (int, {"fee": field(default=0, init=False)}),
-        (int, {"fee": 0, "write": pydantic.field_serializer("fee")(lambda fee: fee * 100)}),
-        (Annotated[int, pydantic.PlainSerializer(lambda fee: fee * 100)], {"fee": 0}),
-    ],
-)
-def test_a_standard_dataclass_whose_validators_cannot_run_is_refused(service, hint, members):
-    def make(decorate):
-        return decorate(type("Charge", (Payment,), {"__annotations__": {"fee": hint}, **members}))
+def test_such_validators_run_where_pydantic_makes_the_class(service):
+    advised = pydantic.dataclasses.dataclass(type("Charge", (Payment,), {}))
+    ways = [
+        (advised, lambda data: data),
+        (create_model("Order", payment=(Payment, ...)), lambda data: {"payment": data}),
+        (tuple[Payment, zoneinfo.ZoneInfo], lambda data: [data, "UTC"]),
+    ]
+    for hint, around in ways:
+        assert "'usd'" in repr(service.argument(hint, around({"price": "2.50", "currency": "USD"}), False))
+        pytest.raises(pc.InvalidArgument, service.argument, hint, around({"price": "-1"}), False).match("positive")
 
-    pytest.raises(TypeError, service.argument, make(dataclass), None).match("Charge .* pydantic.dataclasses.dataclass")
-    advised = make(pydantic.dataclasses.dataclass)
-    assert service.argument(advised, advised(Decimal(1))).price == 1
-    pytest.raises(pc.InvalidArgument, service.argument, advised, {"price": -1}, False).match("positive")
+
+def test_a_model_refuses_a_dataclass_whose_validators_it_would_skip(service):
+    charge = dataclasses.make_dataclass("Charge", [("fee", int, field(default=0, init=False))], bases=(Payment,))
+    order = create_model("Order", charge=(charge, ...))
+    pytest.raises(TypeError, service.argument, order, None).match("validators of Charge would not run")
 
 
 # Renamed fields

@@ -279,8 +279,9 @@ class Limits:
         (Annotated[list[Masked], Field(max_length=1)], [NUMBER], [STARS]),
         (Annotated[str, pydantic.BeforeValidator(mask)], NUMBER, STARS),
         (CardNumber, NUMBER, STARS),
-        *[(cls, cls(number=NUMBER), {"number": STARS}) for cls in (Card, CardDict, CheckedCard, Limits)],
-        *[(cls, card, {"number": STARS}) for cls in (Card, CheckedCard) for card in CARDS],
+        *[(cls, cls(number=NUMBER), {"number": STARS}) for cls in (Card, CardDict, Limits)],
+        *[(Card, card, {"number": STARS}) for card in CARDS],
+        (Annotated[list[CheckedCard], Field(max_length=1)], [CheckedCard(NUMBER)], [{"number": STARS}]),
     ],
 )
 def test_a_validator_outside_a_model_masks_at_the_server(service, hint, value, want):

@@ -16,6 +16,7 @@ Marks, such as ``PlainSerializer``, are known by the names of their classes. ``_
 """
 
 from ._arrival import CHANGED, changed_paths, check_arrival, detached, may_arrive_as_another_class
+from ._dataclasses import check_validators
 from ._given_keys import takes_aliases, with_given_keys
 from ._instances import SECRET, fields_in_state, validates_calls
 from ._resolve import shape_of_marked, shape_of_type, shape_of_unknown, shape_of_whole, with_constraints
@@ -30,6 +31,7 @@ __all__ = [
     "SECRET",
     "changed_paths",
     "check_arrival",
+    "check_validators",
     "choose_result_validators",
     "converted",
     "detached",

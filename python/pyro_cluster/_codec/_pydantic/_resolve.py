@@ -12,19 +12,18 @@ import importlib
 import sys
 from collections.abc import Sequence
 from decimal import Decimal
-from typing import Any, cast, get_args, get_origin
+from typing import Any, get_args, get_origin
 
 from .._shapes._containers import Entries
 from .._shapes._fields import empty_record
 from .._shapes._generics import annotated, is_alias
 from .._shapes._markers import is_field
 from .._shapes._plain import is_model_class
-from .._shapes._record_kinds import Dataclass
 from .._shapes._records import log
 from .._shapes._resolve import Resolver
 from .._shapes._shape import Instance, Shape
 from .._shapes._unions import Union
-from . import _dataclasses, _fields
+from . import _fields
 from ._instances import is_root_model, reads_whole_input
 from ._masks import has_json_serializer
 from ._models import AnyModel, Model, Root
@@ -47,8 +46,6 @@ def shape_of_type(resolver: Resolver, hint: Any, within_pydantic: bool) -> Shape
         return _model(resolver, hint, cls, within_pydantic)
     elif resolver.for_http and _is_dataclass_with_masks(hint, cls):
         return _masked_dataclass(resolver, hint, cls) if within_pydantic else resolver.resolve(hint, True)
-    elif _dataclasses.has_validators(cls):
-        return _validated_dataclass(resolver, hint, cls, within_pydantic)
     elif cls is collections.defaultdict and within_pydantic:  # only pydantic can choose its factory
         key, item = (resolver.resolve(each, within_pydantic) for each in get_args(hint) or (Any, Any))
         return Validated(hint, Entries(cls, dict, key, item))
@@ -65,8 +62,6 @@ def shape_of_type(resolver: Resolver, hint: Any, within_pydantic: bool) -> Shape
 
 def shape_of_whole(resolver: Resolver, hint: Any, refusal: TypeError) -> Shape:
     """Leave a hint that the resolver has refused to pydantic. Raise TypeError if that does not take it either."""
-    if isinstance(refusal, _dataclasses.UnusableValidators):
-        raise refusal
     try:
         pydantic = importlib.import_module("pydantic")
     except ImportError:
@@ -109,36 +104,6 @@ def _masked_dataclass(resolver: Resolver, hint: Any, cls: type) -> Shape:
         shape.inner = resolver.of_class(hint, cls, within_pydantic=True)
 
     return resolver.begin(hint, True, shape, complete)
-
-
-def _validated_dataclass(resolver: Resolver, hint: Any, cls: type, within_pydantic: bool) -> Shape:
-    """Return the shape of a standard dataclass with validators among its methods, which only pydantic can run."""
-    if within_pydantic:
-        record = cast("Dataclass", resolver.of_class(hint, cls, within_pydantic=True))
-        resolver.checks.append(lambda: _dataclasses.check_validators(record, is_outermost=False))
-        return record
-
-    def check() -> None:
-        _dataclasses.check_validators(cast("Dataclass", shape.inner), is_outermost=True)
-        if any(map(_has_needless_serializer, shape.inner.children)):
-            raise _dataclasses.UnusableValidators(cls, "its serializers do not run")
-        try:
-            checked_adapter(hint)
-        except TypeError as error:
-            raise _dataclasses.UnusableValidators(cls, "pydantic does not know the type of a field") from error
-
-    def complete() -> None:
-        shape.inner = resolver.resolve(hint, within_pydantic=True)
-
-    shape = Validated(hint, Shape(), runs_code=True)
-    resolver.checks.append(check)
-    return resolver.begin(hint, False, shape, complete)
-
-
-def _has_needless_serializer(field: Shape) -> bool:
-    """Report whether a field has a serializer that a record outside pydantic would drop."""
-    marks = get_args(getattr(field, "hint", None))[1:]
-    return any(type(mark).__name__ in _SERIALIZERS for mark in marks) and not _needs_serializer(field)
 
 
 def shape_of_marked(resolver: Resolver, hint: Any, limits: Sequence[object], within_pydantic: bool) -> Shape | None:

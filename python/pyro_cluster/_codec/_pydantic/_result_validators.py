@@ -10,7 +10,6 @@ from collections.abc import Callable
 from typing import Any
 
 from .._shapes._plain import FOR_HTTP
-from .._shapes._record_kinds import Dataclass
 from .._shapes._shape import Mismatch, Reading, Shape, Writing
 from ._arrival import CHANGED, detached, paths_changed_again
 from ._dataclasses import has_validators
@@ -18,22 +17,10 @@ from ._dataclasses import has_validators
 
 def choose_result_validators(root: Shape) -> None:
     """Set ``validates_results`` on the outermost shapes that pydantic loads, if they have such a validator."""
-    for shape in _walk(root, lambda each: each.is_validated or each.has_validator):
+    for shape in root.reachable_until(lambda each: each.is_validated or each.has_validator):
         if shape.is_validated or shape.has_validator:
-            shape.validates_results = any(map(_has_validator, _walk(shape, lambda each: each.is_model or each.is_root)))
-
-
-def _has_validator(shape: Shape) -> bool:
-    return shape.has_validator or (isinstance(shape, Dataclass) and has_validators(shape.cls))
-
-
-def _walk(root: Shape, is_end: Callable[[Shape], bool]) -> list[Shape]:
-    found, pending = [], [root]
-    while pending:
-        if (shape := pending.pop()) not in found:
-            found.append(shape)
-            pending += () if is_end(shape) else shape.children
-    return found
+            outside_models = shape.reachable_until(lambda each: each.is_model or each.is_root)
+            shape.validates_results = any(each.has_validator or has_validators(each) for each in outside_models)
 
 
 def validated_result(

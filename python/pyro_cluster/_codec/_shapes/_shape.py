@@ -271,13 +271,17 @@ class Shape:
     @functools.cached_property
     def reachable(self) -> list[Shape]:
         """This shape and all below it. Like the properties that follow, it needs the finished tree."""
+        return self.reachable_until(lambda _: False)
+
+    def reachable_until(self, is_end: Callable[[Shape], bool]) -> list[Shape]:
+        """Like ``reachable``, but without the children of the shapes for which ``is_end`` holds."""
         found: dict[int, Shape] = {}
         pending = [self]
         while pending:
             shape = pending.pop()
             if id(shape) not in found:
                 found[id(shape)] = shape
-                pending += shape.children
+                pending += () if is_end(shape) else shape.children
         return list(found.values())
 
     @functools.cached_property
