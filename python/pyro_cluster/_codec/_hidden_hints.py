@@ -12,9 +12,11 @@ from typing import Any
 from ._forwarding import VARIABLE
 from ._hints import Hint
 from ._parameters import Method
-from ._places import builtin_shape
+from ._places import NO_HINT, builtin_shape
 from ._results import Result
 from ._source_hints import Unresolved, hints_of
+
+_USE_WRAPS = "use functools.wraps in the decorator, or give its wrapper hints of its own"
 
 
 def check_hidden_hints(cls: type, name: str, visible: Method) -> None:
@@ -25,7 +27,7 @@ def check_hidden_hints(cls: type, name: str, visible: Method) -> None:
         culprit, remedy = "partialmethod", "use def in place of partialmethod"
     else:
         hidden, supplied = _function_within(getattr(member, "__func__", member), name), set()
-        culprit, remedy = "its decorator", "use functools.wraps in the decorator, or give its wrapper hints of its own"
+        culprit, remedy = "its decorator", _USE_WRAPS
     if not inspect.isfunction(hidden):
         return
 
@@ -42,6 +44,16 @@ def check_hidden_hints(cls: type, name: str, visible: Method) -> None:
         if is_sent and _is_vague(visible.hints.get(key, Any)) and _changes_values(key, hint):
             what = "its result" if key == "return" else key
             raise TypeError(f"{culprit} hides the hint of {what}, which would arrive as plain data: {remedy}")
+
+
+def check_hidden_hint_of_property(cls: type, name: str, accessor: str, visible: object) -> None:
+    """Like check_hidden_hints, for the ``accessor`` "fget" or "fset". ``visible`` is the hint that would apply."""
+    hidden = _function_within(getattr(inspect.getattr_static(cls, name, None), accessor, None), name)
+    if hidden is None or not (visible is NO_HINT or _is_vague(visible)):
+        return
+    hints = hints_of(cls, next(base for base in cls.__mro__ if name in vars(base)), hidden)
+    if any(_changes_values(key, hint) for key, hint in hints.items() if (key == "return") == (accessor == "fget")):
+        raise TypeError(f"its decorator hides the hint of its value, which would arrive as plain data: {_USE_WRAPS}")
 
 
 def _is_vague(hint: object) -> bool:

@@ -15,7 +15,7 @@ from typing import Any
 from .._signatures import signature_of
 from . import _pydantic
 from ._forwarding import VARIABLE, ForwardingSignature, expanded, takes_args, warn_once
-from ._hidden_hints import check_hidden_hints
+from ._hidden_hints import check_hidden_hint_of_property, check_hidden_hints
 from ._parameters import Method, Parameters, is_decorated, parameters_of_wrapper
 from ._places import NO_HINT, builtin_shape
 from ._shapes._leaves import is_leaf_of
@@ -67,12 +67,14 @@ def _refusal(cls: type, name: str, error: Exception, mode: Typing) -> Exception:
 
 def _getter(cls: type, name: str, mode: Typing) -> Signature:
     hint, _ = _describe_property(cls, name)
+    check_hidden_hint_of_property(cls, name, "fget", hint)
     yields = _is_generator(getattr(getattr(cls, name), "fget", None))
     return Signature(name, Method([_PROPERTY], {"return": hint}, is_generator=yields), mode, getattr)
 
 
 def _setter(cls: type, name: str, mode: Typing) -> Signature:
     _, hint = _describe_property(cls, name)
+    check_hidden_hint_of_property(cls, name, "fset", hint)
     return Signature(name, Method([_PROPERTY, _VALUE], {"value": hint}), mode, setattr)
 
 

@@ -198,6 +198,22 @@ def test_a_hidden_hint_is_refused_only_if_its_values_would_change(remote, hider,
     assert remote(mode(shop_with(passing_on, Decimal, Decimal)))(Decimal(1)) == Decimal(1)
 
 
+@pytest.mark.parametrize("accessor", ["fget", "fset"])
+def test_a_hidden_hint_of_a_property_is_refused_too(remote, accessor):
+    def shop(decorate, hint):
+        def price(self) -> hint: ...
+
+        if accessor == "fset":
+
+            def price(self, price: hint) -> None: ...
+
+        members = {"price": property(**{accessor: decorate(price)}), "total": lambda self: 1}
+        return pc.typed(type("Hidden", (), members))
+
+    pytest.raises(TypeError, shop, hiding, Decimal).match(r"Hidden\.price: .*functools.wraps")
+    assert remote(shop(hiding, int))() == remote(shop(passing_on, Decimal))() == 1
+
+
 def test_a_hidden_hint_does_not_count_if_another_applies(remote):
     def parsing(method):
         def wrapper(self, text: str) -> str:
