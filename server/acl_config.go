@@ -71,9 +71,10 @@ func (n *Node) isACLChanged(view *fsm.View, inForce *fsm.Document) bool {
 	return exists && !sameRules(last.Text, n.cfg.ACL)
 }
 
-// shareACL stores a configured ACL in configuredACLDocument, if it is in force or the document is missing.
+// shareACL stores the recorded ACL in configuredACLDocument, if it is in force or the document is missing.
 // It only logs a failure, since a cluster with full disks must still serve, and aclDiffers tries again.
-func (n *Node) shareACL(text string) {
+func (n *Node) shareACL() {
+	text, _ := n.aclRecord.get()
 	raft := n.raft.Load()
 	if last, exists := raft.LocalView().Document(configuredACLDocument); exists {
 		if inForce, _ := n.rules(); sameRules(last.Text, text) || !sameRules(inForce, text) {
@@ -96,7 +97,7 @@ func (n *Node) installACL(ctx context.Context) {
 		err := n.commitACL(ctx)
 		if err == nil {
 			n.aclRecord.set(n.cfg.ACL)
-			n.shareACL(n.cfg.ACL)
+			n.shareACL()
 			n.aclPending.Store(false)
 			return
 		}
@@ -160,10 +161,10 @@ func (n *Node) aclDiffers() (differs bool, err error) {
 		// Another node or a client has applied an edited file.  If this node's next start took it for a
 		// change, it would undo any revocation that comes in between.
 		n.aclRecord.set(next.ACL)
-		n.shareACL(next.ACL)
+		n.shareACL()
 		return false, nil
 	}
-	n.shareACL(n.cfg.ACL)
+	n.shareACL()
 	return true, next.checkACL()
 }
 

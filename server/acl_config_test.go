@@ -141,3 +141,17 @@ func TestRestoredNodeCommitsItsACL(t *testing.T) {
 	check(t, os.Remove(filepath.Join(cfg.DataDir, aclRecordFile)))
 	wantACL(t, startNode(t, cfg), withoutJoe)
 }
+
+// The rules with which a node has started are no longer its configured ones after an edit.
+func TestNewNodeKeepsAReturnToEarlierRules(t *testing.T) {
+	t.Parallel()
+	cfg := single(t)
+	cfg.ACL, cfg.NextACL = withoutJoe, func() (string, error) { return withJoe, nil }
+	n := startNode(t, cfg)
+	for _, text := range []string{withJoe, withoutJoe} {
+		setACL(t, n, text)
+		_, err := n.aclDiffers() // as the monitor asks all the time
+		check(t, err)
+	}
+	wantACL(t, joinWithACL(t, n, withJoe), withoutJoe)
+}
