@@ -22,7 +22,7 @@ const aclCommitTimeout = 5 * time.Second
 const aclShareTimeout = time.Second
 
 // configuredACLDocument names the [fsm.Document] with the nodes' latest configured ACL.  It outlasts the rules that a
-// client sets, so that a new node can tell an edited file from one that the client has overruled.
+// client sets, so that a new or returning node can tell an edited file from one that the client has overruled.
 const configuredACLDocument = "configured-acl"
 
 // aclActorPrefix begins the actor of an ACL that a node has committed.
@@ -57,18 +57,24 @@ func (n *Node) openACLRecord(isJustRestored bool) {
 	}
 }
 
-// isACLChanged reports whether the configured ACL differs from the previous one, and so is a newer decision
-// than the ACL in force.  A node with an empty directory has no previous one, and takes that of the other nodes.
+// isACLChanged reports whether the configured ACL is a newer decision than the one in force.  It is not if this
+// node has dealt with it before, or if the other nodes have, and a client has overruled it since.
 func (n *Node) isACLChanged(view *fsm.View, inForce *fsm.Document) bool {
-	if last, exists := n.aclRecord.get(); exists {
-		return last == "" || !sameRules(last, n.cfg.ACL)
-	}
-	if strings.HasPrefix(inForce.Actor, aclActorPrefix) {
+	last, hasRecord := n.aclRecord.get()
+	switch {
+	case hasRecord && last == "":
+		return true
+	case hasRecord && sameRules(last, n.cfg.ACL):
+		return false
+	case strings.HasPrefix(inForce.Actor, aclActorPrefix):
 		return !sameRules(inForce.Text, n.cfg.ACL)
 	}
-	// Stored data: up to release 0.10 there was no such document.  The client's rules may be a revocation, so they stay.
-	last, exists := view.Document(configuredACLDocument)
-	return exists && !sameRules(last.Text, n.cfg.ACL)
+	if shared, exists := view.Document(configuredACLDocument); exists {
+		return !sameRules(shared.Text, n.cfg.ACL)
+	}
+	// Stored data: up to release 0.10 there was no record and no such document.  The client's rules may be a
+	// revocation, so they stay.
+	return hasRecord
 }
 
 // shareACL stores the recorded ACL in configuredACLDocument, if it is in force or the document is missing.

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
 const (
@@ -53,10 +54,12 @@ func TestRestartCommitsOnlyAChangedACL(t *testing.T) {
 			if tt.set != nil {
 				setACL(t, n, *tt.set)
 			}
-			n.Close()
 			if tt.hasNoRecord {
+				_, err := n.raft.Load().Apply(t.Context(), fsm.Command{Kind: fsm.KindPutDocument, Name: configuredACLDocument})
+				check(t, err)
 				check(t, os.Remove(filepath.Join(cfg.DataDir, aclRecordFile)))
 			}
+			n.Close()
 			cfg.ACL = tt.next
 			n = startNode(t, cfg)
 			wantACL(t, n, tt.want)
@@ -154,4 +157,19 @@ func TestNewNodeKeepsAReturnToEarlierRules(t *testing.T) {
 		check(t, err)
 	}
 	wantACL(t, joinWithACL(t, n, withJoe), withoutJoe)
+}
+
+// The other nodes have applied the edit, so the client's rules are newer.
+func TestMissedEditDoesNotUndoALaterRevocation(t *testing.T) {
+	t.Parallel()
+	cfg := single(t)
+	cfg.ACL = withAnn
+	first := startNode(t, cfg)
+	cfg.DataDir, cfg.Expect, cfg.Join = t.TempDir(), 0, []string{first.RaftAddr()}
+	second := startNode(t, cfg)
+	joinWithACL(t, first, withJoe)
+	setACL(t, first, withoutJoe)
+	second.Close()
+	cfg.ACL = withJoe
+	wantACL(t, startNode(t, cfg), withoutJoe)
 }
