@@ -116,7 +116,7 @@ func (f *runFlags) addShared(flags *pflag.FlagSet) {
 	flags.StringVar(&f.Spawn, "spawn", "", "processes to start, as `NAME=COUNT,...`.  These can be nodes (nodes=3), your own programs (bank=3,worker=2), test servers in Go (replicas=3) or stock Pyro5 (python=1), or a replicated counter (replicated=3, replicated-python=3).  The counter takes mode=primary or mode=active, and state=SIZE.  With library=pyro_cluster, the Python servers use pc.serve")
 	flags.StringArrayVar(&f.Commands, "command", nil, "the shell command of a program named in --spawn, as `NAME=COMMAND`.  Here and in --ready, {copy} stands for the number of the instance, from 1; may be repeated")
 	flags.StringArrayVar(&f.Next, "next", nil, "the `NAME=COMMAND` of a program's next version, which a rollout fault deploys; may be repeated")
-	flags.StringArrayVar(&f.Ready, "ready", nil, "an http, https or tcp URL that responds once a program is ready, as `NAME=URL`.  Needed for a worker in a container, and for a program that does not serve a group, replicated object or consumer group called NAME; may be repeated")
+	flags.StringArrayVar(&f.Ready, "ready", nil, "an http, https or tcp URL that responds once a program is ready, as `NAME=URL`.  Needed for a program that does not serve a group, replicated object or consumer group called NAME; may be repeated")
 	flags.DurationVar(&f.ReadyTimeout, "ready-timeout", 0, "how long to wait for a spawned program to become ready, each time it starts (default 1m)")
 	flags.Var(&singleValue{text: &f.Setup, remedy: "join the commands with &&"}, "setup",
 		"shell `command` that prepares the spawned nodes before the programs start, for example by creating a topic.  It gets the programs' variables, the identity setup, and --fault-timeout")
