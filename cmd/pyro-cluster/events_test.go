@@ -308,3 +308,17 @@ func TestCreatingATopicAgain(t *testing.T) {
 		}
 	}
 }
+
+func TestCreatingAnUnreadableTopicDoesNotClaimThatItIsNew(t *testing.T) {
+	t.Parallel()
+	rules := filepath.Join(t.TempDir(), "rules.yaml")
+	writeFile(t, rules, "rules: [{who: anyone, may: [admin, 'register:t']}]\n")
+	node := start(t, oneNode(t.TempDir(), "--acl-file", rules)...)
+	uri := uriOf(t, node.line("URI = "))
+	for range 2 {
+		got := must(t, "events", "create", "t", "--timeout=1m", "--ns", join(uri.Host, uri.Port))
+		if want := "t exists now"; !strings.HasPrefix(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}

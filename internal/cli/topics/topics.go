@@ -83,8 +83,10 @@ limits than the topic has, unless you add --replace.`,
 func create(ctx context.Context, c *events.Client, topic string, o events.TopicOptions, hasLimits, replaces bool) (outcome string, err error) {
 	before, err := c.TopicStatus(ctx, topic)
 	switch {
-	case errors.Is(err, events.ErrUnknownTopic), errors.Is(err, python.PermissionError): // creating needs no right to read
+	case errors.Is(err, events.ErrUnknownTopic):
 		outcome = "created " + env.Printable(topic)
+	case errors.Is(err, python.PermissionError): // creating needs no right to read
+		outcome = env.Printable(topic) + " exists now. You may not read it, so it is unknown whether it is new"
 	case err != nil:
 		return "", err
 	case replaces:
