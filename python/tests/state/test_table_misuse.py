@@ -287,8 +287,6 @@ def test_record_that_is_read_while_no_call_runs_is_a_copy(way, atomic):
 
     primary.call(lambda bank: deposit(bank.accounts[2]), False, atomic)
     leader.commit(*leader.collect(primary))
-    with pytest.raises(pc.PyroError, match=r"has changed Bank\.accounts\[1\]\.balance between two calls"):
-        balance(primary)
     assert balance(primary) == 0
     assert balance(take_over(leader, Bank())) == 0
 

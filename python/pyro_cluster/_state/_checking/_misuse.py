@@ -18,7 +18,6 @@ from .._storing._table import TableNumbers
 from .._storing._table_entries import EntryCodec, ReadEntry
 from .._storing._table_writeback import Writeback
 from ._arrays import SharedMemory
-from ._between_calls import BetweenCalls
 from ._caches import Caches
 from ._omitted import Found, OmittedAttributes
 from ._places import TablePlaces
@@ -35,7 +34,6 @@ class Misuse:
         self._class_name = type(initial).__qualname__
         caches = Caches(codec)
         self._reads, self._kept = ReadCheck(codec, caches), KeptRecords(caches)
-        self._between = BetweenCalls(codec, caches)
         self._omitted = OmittedAttributes(initial, codec, mutable, (StoredObject, Misuse))
         self._unsaved = UnsavedData(initial, codec, notes)
         self._places = TablePlaces()
@@ -49,11 +47,9 @@ class Misuse:
 
     def begin_call(self, obj: object, entries: EntryCodec, method: str, reads: bool) -> None:
         if entries.read_entries:
-            self._between.note_loaded(self._watch_read_entries(obj, entries))
-        self._between.search(self._kept.watched, entries, method)
+            self._watch_read_entries(obj, entries)
         self._unsaved.begin_call(method)
         self._kept.begin_call(method)
-        self._between.keep_only(self._kept.watched)
         if self._omitted.may_exist and not reads:
             self._omitted.begin_write(obj)
 
@@ -82,7 +78,6 @@ class Misuse:
         read = self._watch_read_entries(obj, entries)
         self._check_outside_of_state(tuple, reads=True)
         self._reads.check(obj, tables, entries, read, method)
-        self._between.check_read(obj, tables)
 
     def _watch_read_entries(self, obj: object, entries: EntryCodec) -> list[ReadEntry]:
         """Watch these copies, in case the application keeps them."""
@@ -106,7 +101,6 @@ class Misuse:
             parts += [*table._entries.updated.values(), *table._entries.added.values()]
         records = {id(part): part for part in parts if self._mutable.is_record(part) and not inspect.isroutine(part)}
         self._omitted.empty_caches(obj, records)
-        self._between.keep_only(tuple)
         self._kept.remember(records.values())
 
     def check_loaded(self, obj: object, saved: Writeback) -> None:
@@ -124,8 +118,6 @@ class Misuse:
         self._places.follow(obj, tables)
         if saved is None:
             self._kept.indexed = []
-        else:
-            self._between.note_stored(saved)
 
     def _note(self, found: Found) -> None:
         for name in found:

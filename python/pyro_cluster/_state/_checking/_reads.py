@@ -62,7 +62,7 @@ class ReadCheck:
         try:
             self._check_object(obj, tables, method)
             for key, stored, value in read:
-                if type(value) not in _UNCHANGING and not is_stored(value, stored):
+                if type(value) not in _UNCHANGING and not _is_stored(value, stored):
                     self._check_entry(obj, entries, key, stored, value, method)
         except TypeError:
             self._budget.distrust(method)
@@ -124,9 +124,9 @@ class ReadCheck:
             try:
                 self._codec.after_call(lambda: entries.verify(entries.pickle(value)))
             except Exception as error:
-                raise TypeError(f"cannot save {entry_name(obj, key, stored)}: {error}") from error
+                raise TypeError(f"cannot save {_entry(obj, key, stored)}: {error}") from error
         if name is not None:
-            raise _changed(entry_name(obj, key, stored) + name, method)
+            raise _changed(_entry(obj, key, stored) + name, method)
 
 
 def _saves_only_dict(cls: Any) -> bool:
@@ -135,7 +135,7 @@ def _saves_only_dict(cls: Any) -> bool:
     return has_only_dict and not examined.chooses_state and cls.__reduce__ is object.__reduce__
 
 
-def is_stored(value: object, stored: bytes) -> bool:
+def _is_stored(value: object, stored: bytes) -> bool:
     try:
         return stored.endswith(pickle.dumps(value, PROTOCOL))
     except Exception:  # noqa: BLE001 - the slower comparison finds the cause
@@ -148,7 +148,7 @@ def _new_table(obj: object, tables: Tables) -> str:
     return next((f".{name}" for name in new), "")
 
 
-def entry_name(obj: object, key: object, stored: bytes) -> str:
+def _entry(obj: object, key: object, stored: bytes) -> str:
     tables = {name: value._entries.below for name, value in attributes(obj).items() if type(value) is Table}
     name = next((name for name, table in tables.items() if key in table and table[key] == stored), "<table>")
     return f"{type(obj).__qualname__}.{name}[{reprlib.repr(key)}]"

@@ -31,7 +31,7 @@ class KeptRecords:
         self._caches = caches
         self._recent: list[Any] = []
         self._kept = collections.deque[tuple[Any, bytes]](maxlen=_WATCHED)
-        self._unreferenced = references([object()])[0]
+        self._unreferenced = _references([object()])[0]
         self.indexed: list[Any] = []
         """The entries that ``__setstate__`` has put into an index. They may be many, and are watched together."""
         self._budget = Budget()
@@ -41,9 +41,6 @@ class KeptRecords:
     def remember(self, records: Iterable[Any]) -> None:
         self._recent += records
         del self._recent[:-_WATCHED]
-
-    def watched(self) -> list[Any]:
-        return [record for record, _ in self._kept] + self._recent
 
     def begin_call(self, method: str) -> None:
         """Drop the records that the application no longer refers to, which are nearly all, and snapshot the rest."""
@@ -55,10 +52,10 @@ class KeptRecords:
 
         if not self._recent and not self._kept:
             return
-        records = list({id(each): each for each in self.watched()}.values())
+        records = list({id(each): each for each in [record for record, _ in self._kept] + self._recent}.values())
         self._kept.clear()
         self._recent.clear()
-        for position, count in enumerate(references(records)):
+        for position, count in enumerate(_references(records)):
             if count > self._unreferenced:
                 pickled = self._pickle(records[position])
                 if pickled and len(pickled) <= _WATCHED_BYTES:
@@ -88,8 +85,8 @@ class KeptRecords:
 def referred_to_from_outside(parts: list[Any], root: object) -> list[Any]:
     """Return the parts of a graph, except its root, whose reference counts show a reference from outside."""
     inside = collections.Counter(map(id, gc.get_referents(*parts)))
-    unreferenced = references([object()])[0]
-    counts = references(parts)
+    unreferenced = _references([object()])[0]
+    counts = _references(parts)
     return [
         part
         for part, count in zip(parts, counts, strict=True)
@@ -97,7 +94,7 @@ def referred_to_from_outside(parts: list[Any], root: object) -> list[Any]:
     ]
 
 
-def references(records: Collection[object]) -> list[int]:
+def _references(records: Collection[object]) -> list[int]:
     return list(map(sys.getrefcount, records))
 
 

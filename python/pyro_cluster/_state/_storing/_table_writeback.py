@@ -21,7 +21,6 @@ class Owner(NamedTuple):
     table: AnyTable
     key: object
     parts: Parts
-    pickled: bytes
 
 
 class _Write(NamedTuple):
@@ -109,7 +108,7 @@ class Writeback:
         except Exception as error:
             raise TypeError(f"cannot save {self.name(table, key)}: {describe(error)}") from error
         self.touched.append(value)
-        self._claim(Owner(table, key, saved.parts(), saved.data))
+        self._claim(Owner(table, key, saved.parts()))
         return write
 
     def _claim(self, entry: Owner) -> None:
