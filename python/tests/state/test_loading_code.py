@@ -134,35 +134,19 @@ def test_program_that_the_last_release_has_run_may_drop_an_attribute(mapping):
         state = Deployment(dropping, mapping, state).write()
 
 
-SUPPLIES_DEFAULTS = """
-EARLIER_NAMES = {earlier}
+HAS_STEPS = """
+STEPS = [{steps}]
 @dataclass
 class Account:
-    {name}: object = 0
+    {name}: float = 0
     def __setstate__(self, state):
-        for each in fields(self):
-            setattr(self, each.name, state.get(each.name, state.get(EARLIER_NAMES.get(each.name), each.default)))
+        for step in STEPS:
+            state = step(state)
+        vars(self).update(state)
 """
-BEFORE_RENAME = SUPPLIES_DEFAULTS.format(name="debt", earlier={})
-FORGOTTEN_RENAME = SUPPLIES_DEFAULTS.format(name="owed", earlier={})
 
 
-@pytest.mark.parametrize("is_from_last_release", [False, True])
-def test_rename_is_refused_although_the_old_migration_supplies_a_default(mapping, is_from_last_release):
-    add = "shop.accounts[0] = Account(30)"
-    state = stored_by_last_release(BEFORE_RENAME, mapping, statements=add) if is_from_last_release else b""
-    state = Deployment(BEFORE_RENAME, mapping, state).write("" if is_from_last_release else add)
-    with pytest.raises(ValueError, match="has debt, and this version has owed instead"):
-        Deployment(FORGOTTEN_RENAME, mapping, state)
-
-
-@pytest.mark.parametrize("value", ["0", "30", "[Account(1)]"])
-def test_old_migration_may_move_a_value_to_a_new_field(mapping, value):
-    state = Deployment(BEFORE_RENAME, mapping).write(f"shop.accounts[0] = Account({value})")
-    server = Deployment(SUPPLIES_DEFAULTS.format(name="owed", earlier={"owed": "debt"}), mapping, state)
-    assert server.read(f"shop.accounts[0] == Account({value})")
-
-
-def test_program_that_has_served_a_forgotten_rename_still_loads(mapping):
-    state = Deployment(BEFORE_RENAME, mapping).write("shop.accounts[0] = Account(30)")
-    Deployment(FORGOTTEN_RENAME, mapping, Deployment(FORGOTTEN_RENAME, mapping, state, tolerate="[Account]").write())
+def test_unchanged_setstate_may_convert_a_field_by_a_new_step(mapping):
+    state = Deployment(HAS_STEPS.format(name="cents", steps=""), mapping).write("shop.accounts[0] = Account(250)")
+    step = "lambda state: {'euros': state['cents'] / 100} if 'cents' in state else state"
+    assert Deployment(HAS_STEPS.format(name="euros", steps=step), mapping, state).read("shop.accounts[0].euros") == 2.5

@@ -19,7 +19,7 @@ from contextlib import AbstractContextManager
 from pickle import UnpicklingError
 from typing import Any, NamedTuple
 
-from .._storing._graph import dict_of, is_mutable, is_scalar, reachable
+from .._storing._graph import dict_of, is_mutable, reachable
 from .._storing._pickling import Loaded, Name, describe
 from .._storing._table import Table
 from ._changed_hints import changed_hint, fits, misfits
@@ -69,8 +69,7 @@ class Change(NamedTuple):
     @property
     def has_old_migration(self) -> bool:
         """Whether ``__setstate__`` is unchanged, so that it cannot have moved or deleted a field on purpose."""
-        like_writer = [each for each in self.servers if each.layout == self.written.layout and not self.has_served]
-        return self.now.migrates and any(map(self.now.definition.has_same_code_as, [self.written, *like_writer]))
+        return self.now.migrates and self.now.definition.has_same_code_as(self.written)
 
 
 class Upgrade:
@@ -121,7 +120,6 @@ class Upgrade:
         stored = self._check_stored(records)
         loaded = self._unpickle(pickled, unpickle)
         parts = loaded.parts()
-        identities = functools.cache(lambda: set(map(id, parts.values())))
         completed = set()
         for position, (change, stored_record) in stored.items():
             record = parts[position]
@@ -139,9 +137,6 @@ class Upgrade:
                 _complete_model(record, names, functools.partial(choose, change.name), self._refusals)
             if record is loaded.value and type(record) is served:
                 continue
-            if change.lost_fields and change.has_old_migration and not change.has_served:
-                with checking:
-                    _check_supplied_fields(record, change, stored_record, identities())
             if self._complete(record, change, names, choose):
                 completed.add(id(record))
         if completed:
@@ -315,23 +310,6 @@ def _check_loaded(record: Any, change: Change, stored_names: list[str]) -> None:
                 raise UnpicklingError(
                     f"the new property {now.name}.{name} hides a stored value: move or delete that in __setstate__"
                 )
-
-
-def _check_supplied_fields(record: object, change: Change, stored: StoredRecord, pickled: Collection[int]) -> None:
-    """Refuse a rename that an unchanged ``__setstate__`` hides by giving the new field a default.
-
-    It may also have moved the value, as by a table of earlier names. ``pickled`` has the ids of the loaded objects.
-    """
-    _, values = named_values(stored.state)
-    known, lost = {*values, *(change.written.layout or ())}, [name for name in change.lost_fields if name in values]
-    scalars = [values[name] for name in lost if is_scalar(values[name])]
-
-    def is_moved(value: object) -> bool:
-        return id(value) in pickled or (is_scalar(value) and value in scalars)
-
-    held = held_values(record)
-    new = [name for name in change.now.layout if name in held and name not in known]
-    check_rename(change.now.cls, lost, [name for name in new if not is_moved(held[name])])
 
 
 def _shows_stored_value(record: object, name: str) -> bool:
