@@ -308,6 +308,40 @@ def test_a_validator_that_only_checks_leaves_a_result_alone(service, value):
     assert service.result_by_http(hint, value) == service.result_by_http(Annotated[type(value), Field()], value)
 
 
+class Pet(BaseModel):
+    name: str
+
+
+class Dog(Pet):
+    tricks: int
+
+
+class Kennel(BaseModel):
+    pet: pydantic.SerializeAsAny[Pet]
+
+
+class Keeper(BaseModel):
+    name: str
+    password: str = Field(exclude=True)
+
+
+@pytest.mark.parametrize(
+    ("value", "want"),
+    [
+        (Kennel(pet=Dog(name="rex", tricks=2)), {"pet": {"name": "rex", "tricks": 2}}),
+        (Keeper(name="ann", password="made up"), {"name": "ann"}),
+    ],
+)
+def test_a_validator_around_models_does_not_rebuild_what_their_data_lacks(service, value, want):
+    hint = Annotated[list[type(value)], AfterValidator(lambda each: each)]
+    assert service.result(hint, [value], with_class=False) == [want]
+
+
+def test_a_validator_around_a_plain_model_masks_at_the_server(service):
+    hint = Annotated[Pet, AfterValidator(lambda pet: Pet(name=mask(pet.name)))]
+    assert service.result(hint, Pet(name=NUMBER), with_class=False) == {"name": STARS}
+
+
 def test_a_validator_outside_a_model_masks_without_a_decorator(cluster):
     class Cards:
         def number(self) -> Masked:

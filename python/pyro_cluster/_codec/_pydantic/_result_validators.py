@@ -20,7 +20,16 @@ def choose_result_validators(root: Shape) -> None:
     for shape in root.reachable_until(lambda each: each.is_validated or each.has_validator):
         if shape.is_validated or shape.has_validator:
             outside_models = shape.reachable_until(lambda each: each.is_model or each.is_root)
-            shape.validates_results = any(each.has_validator or has_validators(each) for each in outside_models)
+            has_some = any(each.has_validator or has_validators(each) for each in outside_models)
+            shape.validates_results = has_some and not any(map(_loses_parts, shape.reachable))
+
+
+def _loses_parts(shape: Shape) -> bool:
+    """Report whether a model that is made again from its data would be sent differently, or could not be made."""
+    if not (shape.is_model or shape.is_root):
+        return False
+    fields = getattr(shape, "fields", ())
+    return shape.has_custom_dumps or any(field.is_sent_whole or not field.travels for field in fields)
 
 
 def validated_result(
