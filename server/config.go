@@ -135,8 +135,8 @@ type Config struct {
 	// they expire.  Nil reports none.
 	Certificates func() Certificates
 	// ACL is the text of rules, see [acl.Parse], that the node commits before it serves clients, if the
-	// cluster has no ACL, or if they have changed since the node last committed them.  So a restart does
-	// not undo a later change of the cluster's ACL, and a node that joins keeps the ACL that it finds.
+	// cluster has no ACL, or if they have changed and no other node has committed them yet.  So a restart does
+	// not undo a later change of the cluster's ACL.  A new node compares its rules with those of the others.
 	// Give all nodes the same.  Empty leaves the cluster's rules alone.
 	ACL string
 	// NextACL returns the ACL of the node's next start, as by reading a file again.  The status has a note

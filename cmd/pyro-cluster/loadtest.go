@@ -127,7 +127,7 @@ func (f *runFlags) addShared(flags *pflag.FlagSet) {
 	flags.Var(&singleValue{text: &f.Work, remedy: "write a mix as one value, such as add=3,echo:1KiB=1"}, "work",
 		"built-in `workload`: add, echo:SIZE or oneway for test servers, add or read for the replicated counter, lookup or register for the name server, or a weighted mix such as add=3,echo:1KiB=1.  publish[:SIZE] uses a temporary durable topic, and cannot be mixed")
 	flags.StringSliceVar(&f.Client, "client", nil, "client `libraries` that take turns making the calls: go, python-threads, python-asyncio (default: go)")
-	flags.IntVar(&f.Callers, "callers", 0, "maximum `number` of calls or tasks in flight (default: 64 in a closed loop; otherwise what the highest rate needs if every call takes --timeout, up to 5000, or 250 for each Python process)")
+	flags.IntVar(&f.Callers, "callers", 0, "maximum `number` of calls or tasks in flight (default: 64 in a closed loop or with a stock server; otherwise what the highest rate needs if every call takes --timeout, up to 5000, or 250 for each Python process)")
 	flags.IntVar(&f.Processes, "processes", 0, "`number` of Python processes that run the tasks of a script (default 1)")
 	flags.BoolVar(&f.NoPin, "no-pin", false, "let the tasks of a script use all cores.  On Linux each process keeps them on one core of its own, which is faster unless they start programs or compute outside of Python")
 	flags.IntVar(&f.Connections, "connections", 0, "maximum number of connections to each server; 0 means no limit")

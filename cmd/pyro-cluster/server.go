@@ -131,7 +131,7 @@ func (f *serverFlags) add(cmd *cobra.Command) {
 	flags.BoolVar(&f.node.Trial, "trial", false, "call no listeners or stock workers, so that a restored or recovered copy can run beside the live cluster; needs an empty --join")
 	flags.DurationVar(&f.node.QuorumWait, "quorum-wait", 0, "at shutdown, wait up to this long for the other nodes to have a quorum without this node")
 	flags.DurationVar(&f.node.PrimaryTimeout, "primary-timeout", conductor.DefaultPrimaryTimeout, "replace the primary of a replicated Python object after it has been unresponsive for this long, for example because a call holds the GIL.  The leader's value applies")
-	flags.StringVar(&f.aclFile, "acl-file", "", "`file` with ACL rules, which the node commits at its start if the cluster has no ACL, or if they have changed since this node last committed them; use the same rules on all nodes")
+	flags.StringVar(&f.aclFile, "acl-file", "", "`file` with ACL rules, which the node commits at its start if the cluster has no ACL, or if they have changed and no other node has committed them yet; use the same rules on all nodes")
 	flags.StringVar(&f.node.AuditLog, "audit-log", "", "`file` for the audit log, which records who changed what and who was refused, as hash-chained JSON lines (see pyro-cluster audit)")
 	flags.StringVar(&f.backup.Dir, "backup-dir", "", "`directory` for scheduled backups; several nodes may share it")
 	flags.DurationVar(&f.backup.Interval, "backup-every", server.DefaultBackupInterval, "`interval` between backups")
