@@ -322,24 +322,41 @@ class Kennel(BaseModel):
 
 class Keeper(BaseModel):
     name: str
-    password: str = Field(exclude=True)
+    password: str = Field("", exclude=True)
 
 
-@pytest.mark.parametrize(
-    ("value", "want"),
-    [
-        (Kennel(pet=Dog(name="rex", tricks=2)), {"pet": {"name": "rex", "tricks": 2}}),
-        (Keeper(name="ann", password="made up"), {"name": "ann"}),
-    ],
-)
-def test_a_validator_around_models_does_not_rebuild_what_their_data_lacks(service, value, want):
+class Visitor(BaseModel):
+    name: str
+    visits: Annotated[int, pydantic.PlainSerializer(str, when_used="json")] = 1
+
+
+class Renaming(BaseModel):
+    name: str = ""
+
+    @pydantic.model_serializer
+    def write(self):
+        return {"title": self.name}
+
+
+@pytest.mark.parametrize("value", [Kennel(pet=Dog(name="rex", tricks=2)), Renaming(name="a")])
+def test_a_validator_does_not_send_a_model_that_its_data_cannot_rebuild(service, value):
     hint = Annotated[list[type(value)], AfterValidator(lambda each: each)]
-    assert service.result(hint, [value], with_class=False) == [want]
+    pytest.raises(pc.PyroError, service.result, hint, [value], with_class=False).match("move the validator")
 
 
-def test_a_validator_around_a_plain_model_masks_at_the_server(service):
-    hint = Annotated[Pet, AfterValidator(lambda pet: Pet(name=mask(pet.name)))]
-    assert service.result(hint, Pet(name=NUMBER), with_class=False) == {"name": STARS}
+@pytest.mark.parametrize("model", [Pet, Keeper])
+def test_a_validator_around_a_model_masks_at_the_server(service, model):
+    hint = Annotated[model, AfterValidator(lambda each: model(name=mask(each.name)))]
+    assert service.result(hint, model(name=NUMBER), with_class=False) == {"name": STARS}
+    assert service.result_by_http(hint, model(name=NUMBER)) == {"name": STARS}
+
+
+@pytest.mark.parametrize("model", [Pet, Keeper, Visitor])
+def test_a_validator_beside_a_model_masks_at_the_server(service, model):
+    pair = dataclasses.make_dataclass("Pair", [("number", Masked), ("owner", model)])
+    hint, value = Annotated[list[pair], Field(max_length=1)], [pair(NUMBER, model(name="ann"))]
+    assert service.result(hint, value, with_class=False)[0]["number"] == STARS
+    assert service.result_by_http(hint, value)[0]["number"] == STARS
 
 
 def test_a_validator_outside_a_model_masks_without_a_decorator(cluster):

@@ -14,22 +14,18 @@ from .._shapes._shape import Mismatch, Reading, Shape, Writing
 from ._arrival import CHANGED, detached, paths_changed_again
 from ._dataclasses import has_validators
 
+_NOT_REBUILT = (
+    "a validator outside the model {} gets a copy that is made from the model's data, and that copy may lack values: "
+    "move the validator into the method or into a model"
+)
+
 
 def choose_result_validators(root: Shape) -> None:
     """Set ``validates_results`` on the outermost shapes that pydantic loads, if they have such a validator."""
     for shape in root.reachable_until(lambda each: each.is_validated or each.has_validator):
         if shape.is_validated or shape.has_validator:
             outside_models = shape.reachable_until(lambda each: each.is_model or each.is_root)
-            has_some = any(each.has_validator or has_validators(each) for each in outside_models)
-            shape.validates_results = has_some and not any(map(_loses_parts, shape.reachable))
-
-
-def _loses_parts(shape: Shape) -> bool:
-    """Report whether a model that is made again from its data would be sent differently, or could not be made."""
-    if not (shape.is_model or shape.is_root):
-        return False
-    fields = getattr(shape, "fields", ())
-    return shape.has_custom_dumps or any(field.is_sent_whole or not field.travels for field in fields)
+            shape.validates_results = any(each.has_validator or has_validators(each) for each in outside_models)
 
 
 def validated_result(
@@ -49,9 +45,11 @@ def validated_result(
             if not may_be_for_display:
                 raise
         else:
-            value, how = validated, dataclasses.replace(how, is_serialized=False)
-            given, data = data, dump(value, how)
-            if data != given:
+            as_made = dataclasses.replace(how, is_serialized=False)
+            if (new_data := dump(validated, as_made)) != data:
+                if model := next(filter(_cannot_be_rebuilt, shape.reachable), None):
+                    raise Mismatch(_NOT_REBUILT.format(model.cls.__name__))
+                value, data, how = validated, new_data, as_made
                 _check_it_stays(shape, value, data, how, reading)
     finally:
         FOR_HTTP.reset(token)
@@ -68,3 +66,12 @@ def _check_it_stays(shape: Shape, value: Any, data: Any, writing: Writing, readi
         return
     if paths := paths_changed_again(shape, value, arrived, writing, reading):
         raise Mismatch(CHANGED, paths[0])
+
+
+def _cannot_be_rebuilt(shape: Any) -> bool:
+    """Report whether a shape is a model that may have other data once it has been made again from its data."""
+    if not (shape.is_model or shape.is_root):
+        return False
+    fields = getattr(shape, "fields", ())
+    has_serializers = any(each.is_opaque and each.has_code and not each.masks_for_json for each in shape.reachable)
+    return shape.has_own_dump or has_serializers or any(field.is_sent_whole for field in fields)
