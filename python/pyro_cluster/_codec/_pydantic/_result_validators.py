@@ -47,8 +47,7 @@ def validated_result(
         else:
             as_made = dataclasses.replace(how, is_serialized=False)
             if (new_data := dump(validated, as_made)) != data:
-                if model := next(filter(_cannot_be_rebuilt, shape.reachable), None):
-                    raise Mismatch(_NOT_REBUILT.format(model.cls.__name__))
+                _check_models_are_whole(shape)
                 value, data, how = validated, new_data, as_made
                 _check_it_stays(shape, value, data, how, reading)
     finally:
@@ -68,10 +67,10 @@ def _check_it_stays(shape: Shape, value: Any, data: Any, writing: Writing, readi
         raise Mismatch(CHANGED, paths[0])
 
 
-def _cannot_be_rebuilt(shape: Any) -> bool:
-    """Report whether a shape is a model that may have other data once it has been made again from its data."""
-    if not (shape.is_model or shape.is_root):
-        return False
-    fields = getattr(shape, "fields", ())
-    has_serializers = any(each.is_opaque and each.has_code and not each.masks_for_json for each in shape.reachable)
-    return shape.has_own_dump or has_serializers or any(field.is_sent_whole for field in fields)
+def _check_models_are_whole(shape: Shape) -> None:
+    """Raise Mismatch if a model within a shape may have other data once it has been made again from its data."""
+    models: list[Any] = [each for each in shape.reachable if each.is_model or each.is_root]
+    for model in models:
+        has_serializers = any(each.is_opaque and each.has_code and not each.masks_for_json for each in model.reachable)
+        if model.has_own_dump or has_serializers or any(field.is_sent_whole for field in getattr(model, "fields", ())):
+            raise Mismatch(_NOT_REBUILT.format(model.cls.__name__))
