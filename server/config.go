@@ -70,9 +70,9 @@ type Config struct {
 	// can go back to the previous release.  Features that need the newer format stay off until no node
 	// sets it.  A format below 9 still rises to 9, and a new cluster begins with the newest.
 	HoldFormat bool
-	// Trial keeps the node from connecting to any listener or stock worker.  It is for a restored or recovered
-	// copy that runs beside the live cluster, whose workers would otherwise get the copy's pending jobs again.
-	// Join must be empty.
+	// Trial keeps the node from connecting to any listener, stock worker or server of a replicated object.  It is
+	// for a restored or recovered copy that runs beside the live cluster.  That copy would otherwise deliver its
+	// pending jobs again, and could reset the live servers to its state.  Join must be empty.
 	Trial bool
 	// QuorumWait is how long a graceful shutdown may wait until the other nodes have a quorum without
 	// this one.  It does not wait if all running nodes are shutting down, or if there are fewer than

@@ -102,9 +102,9 @@ func New(cfg Config) (*Node, error) {
 	n.aclPending.Store(n.cfg.ACL != "")
 	n.aclKnown.CatchUp = n.catchUp
 	n.guard = acl.NewGuard(n.rules, acl.GuardOptions{Judged: n.judged, Ready: n.aclKnown.Check, Logger: n.log})
-	n.events = broker.New(broker.Options{Proxy: n.listenerDial(), Guard: n.guard, OwnToken: n.ownToken, CountJobs: n.countJobs, Logger: n.log})
+	n.events = broker.New(broker.Options{Proxy: n.dialUnlessTrial(), Guard: n.guard, OwnToken: n.ownToken, CountJobs: n.countJobs, Logger: n.log})
 	n.conductor = conductor.New(conductor.Options{
-		Proxy: n.dial, Guard: n.guard, Logger: n.log, PrimaryTimeout: cfg.PrimaryTimeout, Ready: n.checkReady, Caller: authn.Encode,
+		Proxy: n.dialUnlessTrial(), Guard: n.guard, Logger: n.log, PrimaryTimeout: cfg.PrimaryTimeout, Ready: n.checkReady, Caller: authn.Encode,
 		OwnToken: n.ownToken, IsUnrestricted: n.isUnrestricted,
 		Transfer: func(ctx context.Context, node string) error { return n.raft.Load().TransferLeadership(ctx, node) },
 

@@ -8,11 +8,11 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 )
 
-var errTrial = errors.New("a trial node calls no listeners")
+var errTrial = errors.New("a trial node calls no listeners, workers or replicas")
 
-// listenerDial returns the options for connections to listeners and stock workers.  For a trial node they are all
-// unreachable, so their jobs stay pending.
-func (n *Node) listenerDial() core.ProxyOptions {
+// dialUnlessTrial returns the options for the calls that a node makes by itself: to listeners, stock workers and the
+// servers of replicated objects.  For a trial node they are all unreachable, since they belong to the live cluster.
+func (n *Node) dialUnlessTrial() core.ProxyOptions {
 	opts := n.dial
 	if n.cfg.Trial {
 		opts.Dial = func(context.Context, string, string) (net.Conn, error) { return nil, errTrial }

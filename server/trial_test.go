@@ -1,9 +1,13 @@
 package server
 
 import (
+	"encoding/json"
 	"log/slog"
 	"strings"
 	"testing"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/conductor"
 )
 
 // refusalLog signals each log line that mentions the trial.
@@ -41,4 +45,19 @@ func TestOnlyARealRestoreCallsItsWorkers(t *testing.T) {
 	cfg.Trial = false
 	startNode(t, cfg)
 	wait(t, called, "the job of the restored node")
+}
+
+func TestTrialNodeCallsNoServerOfAReplicatedObject(t *testing.T) {
+	t.Parallel()
+	cfg := restoredCopyOf(t, startNode(t, single(t)))
+	cfg.Trial = true
+	replicator := core.NewProxy(startNode(t, cfg).daemon.URI(conductor.ObjectID), core.ProxyOptions{})
+	defer replicator.Close()
+
+	live := serveListener(t, func() {}).URI
+	definition, err := json.Marshal(conductor.Definition{Members: []string{live.String()}, Get: "event", Set: "event"})
+	check(t, err)
+	if err := replicator.Call(t.Context(), "replicate", nil, "bank", string(definition)); err == nil || !strings.Contains(err.Error(), "trial node") {
+		t.Errorf("got %v, want the refusal of a trial node", err)
+	}
 }

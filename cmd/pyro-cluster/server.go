@@ -128,7 +128,7 @@ func (f *serverFlags) add(cmd *cobra.Command) {
 	flags.StringVar(&f.node.RaftAdvertise, "raft-advertise", "", "`host[:port]` at which the other nodes reach this node (default: the host of --advertise, with --raft-port)")
 	flags.DurationVar(&f.node.RemoveDeadMembers, "remove-dead", server.DefaultRemoveDeadMembers, "remove a group member that joined without an id after it has been dead for this long; 0 means never.  The leader's value applies, so use the same value on all nodes")
 	flags.BoolVar(&f.node.HoldFormat, "hold-format", false, "keep the old log format after an upgrade, so that you can roll back to the previous release; a format below 9 still rises to 9")
-	flags.BoolVar(&f.node.Trial, "trial", false, "call no listeners or stock workers, so that a restored or recovered copy can run beside the live cluster; needs an empty --join")
+	flags.BoolVar(&f.node.Trial, "trial", false, "call no listeners, stock workers or servers of replicated objects, so that a restored or recovered copy can run beside the live cluster; needs an empty --join")
 	flags.DurationVar(&f.node.QuorumWait, "quorum-wait", 0, "at shutdown, wait up to this long for the other nodes to have a quorum without this node")
 	flags.DurationVar(&f.node.PrimaryTimeout, "primary-timeout", conductor.DefaultPrimaryTimeout, "replace the primary of a replicated Python object after it has been unresponsive for this long, for example because a call holds the GIL.  The leader's value applies")
 	flags.StringVar(&f.aclFile, "acl-file", "", "`file` with ACL rules, which the node commits at its start if the cluster has no ACL, or if they have changed and no other node has committed them yet; use the same rules on all nodes")
