@@ -36,7 +36,8 @@ func readEnvironment(nodes []string) (*environment, error) {
 	if e.toNodes, err = e.ToNodes(); err != nil {
 		return nil, err
 	}
-	if _, isSet := e.sources.Variables["PCLUSTER_TLS_CA"]; isSet && e.CA == "" {
+	value, isSet := e.sources.Variables["PCLUSTER_TLS_CA"]
+	if isEmpty := isSet && textfile.Trim(value) == ""; isEmpty && e.CA == "" {
 		e.Logger.Warn("connections do not use TLS, because PCLUSTER_TLS_CA is empty")
 	}
 	return e, nil

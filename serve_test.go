@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -249,6 +250,22 @@ func TestConnectRefusesAMisspeltVariable(t *testing.T) {
 	t.Setenv("PCLUSTER_TLSCA", "ca.pem")
 	if _, err := pc.Connect(t.Context(), pc.ConnectOptions{}); err == nil || !strings.Contains(err.Error(), "did you mean PCLUSTER_TLS_CA") {
 		t.Errorf("got %v, want a refusal", err)
+	}
+}
+
+func TestConnectWarnsOfAnEmptyCA(t *testing.T) {
+	startNode(t)
+	var log strings.Builder
+	defer slog.SetDefault(slog.Default())
+	slog.SetDefault(slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn})))
+	t.Setenv("PCLUSTER_TLS_CA", "")
+	cluster, err := pc.Connect(t.Context(), pc.ConnectOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	cluster.Close()
+	if !strings.Contains(log.String(), "PCLUSTER_TLS_CA is empty") {
+		t.Errorf("got the log %q, want a warning", log.String())
 	}
 }
 
