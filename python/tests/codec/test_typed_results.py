@@ -359,6 +359,25 @@ def test_a_validator_beside_a_model_masks_at_the_server(service, model):
     assert service.result_by_http(hint, value)[0]["number"] == STARS
 
 
+class Priced(BaseModel):
+    name: str
+    price: int = 2
+
+    @pydantic.field_serializer("price")
+    def show(self, price):
+        return f"${price}"
+
+
+def test_a_result_that_its_validators_cannot_read_stays_at_the_server(service):
+    pair = dataclasses.make_dataclass("Pair", [("number", Masked), ("item", Priced)])
+    around = Annotated[Priced, AfterValidator(lambda each: Priced(name=mask(each.name)))]
+    beside = Annotated[list[pair], Field(max_length=1)]
+    for hint, value in (around, Priced(name=NUMBER)), (beside, [pair(NUMBER, Priced(name="a"))]):
+        refusal = pytest.raises(pc.PyroError, service.result, hint, value, with_class=False)
+        assert "move the validator" in str(refusal.value) and NUMBER not in str(refusal.value)
+        assert NUMBER not in repr(service.result_by_http(hint, value))
+
+
 def test_a_validator_outside_a_model_masks_without_a_decorator(cluster):
     class Cards:
         def number(self) -> Masked:

@@ -41,15 +41,14 @@ def validated_result(
         try:
             validated = shape.load(detached(data), reading)
         except Mismatch:
-            may_be_for_display = shape.has_custom_dumps and data is not value
-            if not may_be_for_display:
-                raise
-        else:
-            as_made = dataclasses.replace(how, is_serialized=False)
-            if (new_data := dump(validated, as_made)) != data:
+            if shape.has_custom_dumps:
                 _check_models_are_whole(shape)
-                value, data, how = validated, new_data, as_made
-                _check_it_stays(shape, value, data, how, reading)
+            raise
+        as_made = dataclasses.replace(how, is_serialized=False)
+        if (new_data := dump(validated, as_made)) != data:
+            _check_models_are_whole(shape)
+            value, data, how = validated, new_data, as_made
+            _check_it_stays(shape, value, data, how, reading)
     finally:
         FOR_HTTP.reset(token)
     if FOR_HTTP.get() or writing.for_json:
