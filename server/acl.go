@@ -30,14 +30,21 @@ func (n *Node) isKnownToBeOpen(ctx context.Context) bool {
 	return rules == ""
 }
 
-// catchUp returns once the node has been up to date with a leader at any time since its start.
+// catchUp returns once the node has dealt with its configured ACL, and has been up to date with a leader
+// at any time since its start.
 func (n *Node) catchUp(ctx context.Context) error {
 	raft := n.raft.Load()
 	if raft == nil {
 		return errors.New("it reads its log")
 	}
-	if n.aclPending.Load() {
-		return errACLPending
+	if n.isACLPending() { // otherwise an ended ctx could win the select
+		select {
+		case <-n.aclSettled:
+		case <-ctx.Done():
+			return errACLPending
+		case <-n.aborted.Done():
+			return errACLPending
+		}
 	}
 	_, err := raft.RecentView(ctx, math.MaxInt64)
 	return err

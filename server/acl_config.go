@@ -95,16 +95,25 @@ func (n *Node) shareACL() {
 	}
 }
 
+func (n *Node) isACLPending() bool {
+	select {
+	case <-n.aclSettled:
+		return false
+	default:
+		return true
+	}
+}
+
 // installACL retries until commitACL succeeds.  Until then the node is unready and
-// refuses clients, so a new cluster is never open under the default rules.
+// holds clients back, so a new cluster is never open under the default rules.
 func (n *Node) installACL(ctx context.Context) {
 	retry := backoff.New(startPoll, readyPoll)
-	for n.aclPending.Load() {
+	for n.isACLPending() {
 		err := n.commitACL(ctx)
 		if err == nil {
 			n.aclRecord.set(n.cfg.ACL)
 			n.shareACL()
-			n.aclPending.Store(false)
+			close(n.aclSettled)
 			return
 		}
 		n.log.Debug("commit the configured ACL", "error", err)
@@ -152,7 +161,7 @@ func (n *Node) commitACL(ctx context.Context) error {
 // aclDiffers reports whether the configured ACL of the next start has other rules than those in force.
 // The error is the one with which that start would fail.
 func (n *Node) aclDiffers() (differs bool, err error) {
-	if n.cfg.ACL == "" || n.aclPending.Load() {
+	if n.cfg.ACL == "" || n.isACLPending() {
 		return false, nil
 	}
 	next := Config{ACL: n.cfg.ACL}

@@ -53,7 +53,7 @@ type Node struct {
 	events     *broker.Broker
 	conductor  *conductor.Service
 	aclKnown   authz.Known
-	aclPending atomic.Bool // the node has yet to commit Config.ACL, or to find that it need not
+	aclSettled chan struct{} // closed once the node has committed Config.ACL, or has found that it need not
 	guard      *acl.Guard
 	saver      *backups.Saver // nil without scheduled backups
 
@@ -99,7 +99,10 @@ func New(cfg Config) (*Node, error) {
 	if m := host.Of(cfg.DataDir); m != nil {
 		n.listenTCP, n.dial.Dial = m.Listen, m.Dial
 	}
-	n.aclPending.Store(n.cfg.ACL != "")
+	n.aclSettled = make(chan struct{})
+	if cfg.ACL == "" {
+		close(n.aclSettled)
+	}
 	n.aclKnown.CatchUp = n.catchUp
 	n.guard = acl.NewGuard(n.rules, acl.GuardOptions{Judged: n.judged, Ready: n.aclKnown.Check, Logger: n.log})
 	n.events = broker.New(broker.Options{Proxy: n.dialUnlessTrial(), Guard: n.guard, OwnToken: n.ownToken, CountJobs: n.countJobs, Logger: n.log})

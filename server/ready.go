@@ -72,7 +72,7 @@ func (n *Node) checkReady(ctx context.Context) error {
 	if err := n.raft.Load().Ready(ctx); err != nil {
 		return err
 	}
-	if n.aclPending.Load() {
+	if n.isACLPending() {
 		return errACLPending
 	}
 	if !n.events.Running() {
