@@ -40,7 +40,8 @@ const maxListed = 20
 
 // unconfirmedNotes returns the notes for the unconfirmed servers of each name.
 func unconfirmedNotes(servers map[string][]string) (notes []string) {
-	const advice = "Serve it with release 0.11 or later, without acl=False, NoACL or PCLUSTER_SERVE_ACL=false.  If you do, check that the nodes can connect"
+	const advice = "Serve it with release 0.11 or later, without acl=False, NoACL or PCLUSTER_SERVE_ACL=false.  If you do, check that the nodes can connect.  " +
+		"A stock Pyro server cannot enforce it, so let only the nodes reach that server"
 	for i, name := range slices.Sorted(maps.Keys(servers)) {
 		if i == maxListed {
 			return append(notes, fmt.Sprintf("Direct calls of %s may bypass the ACL.  %s", display.Count(len(servers)-i, "more name"), checkOne))
