@@ -78,6 +78,16 @@ func TestChartSaysToDeleteTheVolumesOfATrial(t *testing.T) {
 	}
 }
 
+func TestChartHoldsTheFormatBesideOtherFlags(t *testing.T) {
+	t.Parallel()
+	for value, want := range map[string]bool{"true": true, "false": false, "null": false} {
+		got := flags(install(t, chart, "broker", trial, "--set=args={--profile=lan},holdFormat="+value).node())
+		if _, holds := got["hold-format"]; holds != want || got["profile"] != "lan" {
+			t.Errorf("holdFormat=%s: got the flags %v, want the profile, and a hold: %v", value, got, want)
+		}
+	}
+}
+
 func TestChartDoesNotNarrowAnOpenPolicyUnasked(t *testing.T) {
 	t.Parallel()
 	const ownNamespace = `--set-json=networkPolicy.from=[{"podSelector": {}}]`

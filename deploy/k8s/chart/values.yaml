@@ -18,6 +18,10 @@ replicas: 3
 image: localhost/pyro-cluster:devel
 imagePullSecrets: [] # such as [{name: registry}]
 
+# Set it together with a new image, to keep the old log format so that you can roll back. Set it to false again
+# to finish the upgrade. See docs/operate/upgrading.md.
+holdFormat: false
+
 # Each node keeps its data on a volume of its own. Choose fast disks: each write waits until a quorum
 # of the nodes has synced it. These values cannot be changed later. Allow five times the size of all tables of
 # replicated objects, beside the events that your topics retain.

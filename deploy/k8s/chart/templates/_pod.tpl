@@ -55,6 +55,9 @@ seccompProfile: {type: RuntimeDefault}
 {{- if .Values.insecure }}
 - --insecure
 {{- end }}
+{{- if .Values.holdFormat }}
+- --hold-format
+{{- end }}
 {{- if ne .Values.tls.mode "off" }}
 - --node-cert=/tls/tls.crt
 - --node-key=/tls/tls.key
