@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/deadline"
 	"github.com/pyro-cluster/pyro-cluster/naming/nameserver"
 )
 
@@ -47,6 +48,15 @@ func (n *Node) catchUp(ctx context.Context) error {
 		}
 	}
 	_, err := raft.RecentView(ctx, math.MaxInt64)
+	return err
+}
+
+// awaitStart holds back the first calls of a node.  The event server starts a moment after the node has caught
+// up, and until then it refuses calls, which a stock client would not retry.
+func (n *Node) awaitStart(ctx context.Context) error {
+	err := n.catchUp(ctx)
+	for err == nil && !n.events.Running() && deadline.Sleep(ctx, startPoll) {
+	}
 	return err
 }
 

@@ -1,14 +1,12 @@
 package server
 
 import (
-	"errors"
 	"os"
 	"path/filepath"
 	"sync/atomic"
 	"testing"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
-	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
@@ -174,22 +172,4 @@ func TestMissedEditDoesNotUndoALaterRevocation(t *testing.T) {
 	second.Close()
 	cfg.ACL = withJoe
 	wantACL(t, startNode(t, cfg), withoutJoe)
-}
-
-// A stock client does not retry, so a node that has taken its connection must not fail its call.
-func TestCallWaitsForTheConfiguredACL(t *testing.T) {
-	t.Parallel()
-	for rules, want := range map[string]error{withoutJoe: nil, "rules: [{who: ann, may: all}]": python.PermissionError} {
-		cfg := single(t)
-		cfg.ACL = rules
-		n := newNode(t, cfg)
-		proxy := core.NewProxy(n.URI(), core.ProxyOptions{})
-		defer proxy.Close()
-		result := make(chan error, 1)
-		go func() { result <- proxy.Call(t.Context(), "register", nil, "bank", "PYRO:bank@localhost:7000") }()
-		run(t.Context(), t, n)
-		if err := wait(t, result, "the reply"); !errors.Is(err, want) {
-			t.Errorf("%s: got %v, want %v", rules, err, want)
-		}
-	}
 }

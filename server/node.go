@@ -103,7 +103,7 @@ func New(cfg Config) (*Node, error) {
 	if cfg.ACL == "" {
 		close(n.aclSettled)
 	}
-	n.aclKnown.CatchUp = n.catchUp
+	n.aclKnown.CatchUp = n.awaitStart
 	n.guard = acl.NewGuard(n.rules, acl.GuardOptions{Judged: n.judged, Ready: n.aclKnown.Check, Logger: n.log})
 	n.events = broker.New(broker.Options{Proxy: n.dialUnlessTrial(), Guard: n.guard, OwnToken: n.ownToken, CountJobs: n.countJobs, Logger: n.log})
 	n.conductor = conductor.New(conductor.Options{
