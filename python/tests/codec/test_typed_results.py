@@ -378,6 +378,12 @@ def test_a_result_that_its_validators_cannot_read_stays_at_the_server(service):
         assert NUMBER not in repr(service.result_by_http(hint, value))
 
 
+def test_a_result_that_only_its_serializer_spoils_is_refused_with_advice(service):
+    hint = Annotated[int, AfterValidator(abs), pydantic.PlainSerializer(lambda price: f"${price}")]
+    with pytest.raises(pc.PyroError, match="what its serializer has written"):
+        service.result(hint, 3, with_class=False)
+
+
 def test_a_validator_outside_a_model_masks_without_a_decorator(cluster):
     class Cards:
         def number(self) -> Masked:

@@ -18,6 +18,7 @@ _NOT_REBUILT = (
     "a validator outside the model {} gets a copy that is made from the model's data, and that copy may lack values: "
     "move the validator into the method or into a model"
 )
+_READS_DUMP = " (a result's validator gets what its serializer has written, so move one of the two into the method)"
 
 
 def choose_result_validators(root: Shape) -> None:
@@ -40,9 +41,10 @@ def validated_result(
         data = dump(value, how)
         try:
             validated = shape.load(detached(data), reading)
-        except Mismatch:
+        except Mismatch as fault:
             if shape.has_custom_dumps:
                 _check_models_are_whole(shape)
+                fault.reason, fault.args = fault.reason + _READS_DUMP, (f"{fault}{_READS_DUMP}",)
             raise
         as_made = dataclasses.replace(how, is_serialized=False)
         if (new_data := dump(validated, as_made)) != data:
