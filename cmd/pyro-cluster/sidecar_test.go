@@ -136,6 +136,7 @@ func TestSidecarKeepsData(t *testing.T) {
 	must(t, "call", uri, "deposit", "joe", "1000", "--timeout=1m")
 	full.command = start(t, "sidecar", "bank", uri, "--ns", ns, "--state=get_state,set_state", "--http-port", strconv.Itoa(full.port+1))
 	full.await("joining would overwrite it")
+	full.await("To discard the object's state instead")
 
 	wantBalance := func(want string) {
 		t.Helper()

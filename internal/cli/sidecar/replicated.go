@@ -94,8 +94,9 @@ func (s *Sidecar) checkState(ctx context.Context) error {
 		return err
 	}
 	return errors.New(`the server has more data than the object began with, and joining would overwrite it.  ` +
-		`If the server was a member before, that is an outdated copy, so restart the server or add --overwrite.  ` +
-		`If it has data of its own that is to replace the object's state, stop the other sidecars and run "pyro-cluster replicate end --force"`)
+		`If only the sidecar was restarted, that data is an outdated copy of the object's state.  ` +
+		`To discard the server's data, restart the server or add --overwrite.  ` +
+		`To discard the object's state instead, stop the other sidecars and run "pyro-cluster replicate end --force"`)
 }
 
 // emptySize is the size of a state without data.  Zero stands for an unknown size.
