@@ -38,14 +38,13 @@ func (n *Node) catchUp(ctx context.Context) error {
 	if raft == nil {
 		return errors.New("it reads its log")
 	}
-	if n.isACLPending() { // otherwise an ended ctx could win the select
-		select {
-		case <-n.aclSettled:
-		case <-ctx.Done():
-			return errACLPending
-		case <-n.aborted.Done():
-			return errACLPending
-		}
+	select {
+	case <-n.aclSettled:
+	case <-ctx.Done():
+	case <-n.aborted.Done():
+	}
+	if n.isACLPending() {
+		return errACLPending
 	}
 	_, err := raft.RecentView(ctx, math.MaxInt64)
 	return err
@@ -54,10 +53,15 @@ func (n *Node) catchUp(ctx context.Context) error {
 // awaitStart holds back the first calls of a node.  The event server starts a moment after the node has caught
 // up, and until then it refuses calls, which a stock client would not retry.
 func (n *Node) awaitStart(ctx context.Context) error {
-	err := n.catchUp(ctx)
-	for err == nil && !n.events.Running() && deadline.Sleep(ctx, startPoll) {
+	if err := n.catchUp(ctx); err != nil {
+		return err
 	}
-	return err
+	for !n.events.Running() {
+		if !deadline.Sleep(ctx, startPoll) {
+			break // The rules are known, so the other services can take calls.
+		}
+	}
+	return nil
 }
 
 // changed passes the effects of a log entry to the audit log, the broker and the ACL guard.

@@ -19,7 +19,8 @@ const catchUpTimeout = 5 * time.Second
 // Known tracks whether a node has its cluster's current ACL.  After a start it has a stale one, or
 // none, until it has caught up with the leader.
 type Known struct {
-	// CatchUp returns nil once the node has been up to date with a leader at any time since its start.
+	// CatchUp waits until the node can take its first calls.  It returns nil only if the node has been up to
+	// date with a leader at some time since its start.
 	CatchUp func(ctx context.Context) error
 
 	known atomic.Bool

@@ -18,7 +18,7 @@ _NOT_REBUILT = (
     "a validator outside the model {} gets a copy that is made from the model's data, and that copy may lack values: "
     "move the validator into the method or into a model"
 )
-_READS_DUMP = " (a result's validator gets what its serializer has written, so move one of the two into the method)"
+_SERIALIZER_ADVICE = " (the validator gets what its serializer has written, so move one of the two into the method)"
 
 
 def choose_result_validators(root: Shape) -> None:
@@ -44,7 +44,8 @@ def validated_result(
         except Mismatch as fault:
             if shape.has_custom_dumps:
                 _check_models_are_whole(shape)
-                fault.reason, fault.args = fault.reason + _READS_DUMP, (f"{fault}{_READS_DUMP}",)
+                fault.reason += _SERIALIZER_ADVICE
+                fault.args = (str(fault) + _SERIALIZER_ADVICE,)
             raise
         as_made = dataclasses.replace(how, is_serialized=False)
         if (new_data := dump(validated, as_made)) != data:
