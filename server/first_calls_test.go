@@ -7,6 +7,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events"
+	"github.com/pyro-cluster/pyro-cluster/events/broker"
 )
 
 // A stock client does not retry, so a node that has taken its connection must not fail its call.
@@ -29,16 +30,28 @@ func TestCallWaitsForTheConfiguredACL(t *testing.T) {
 
 func TestCallWaitsForTheEventServer(t *testing.T) {
 	t.Parallel()
-	for range 10 { // the event server and the first call race for the leader
-		n := newNode(t, single(t))
-		uri := n.URI()
-		uri.Object = events.ObjectID
-		proxy := core.NewProxy(uri, core.ProxyOptions{})
-		result := make(chan error, 1)
-		go func() { result <- proxy.Call(t.Context(), "publish", nil, "news", "hello") }()
-		run(t.Context(), t, n)
-		check(t, wait(t, result, "the reply"))
-		proxy.Close()
-		n.Close()
+	for _, tt := range []struct {
+		object, method string
+		args           []any
+	}{
+		{events.ObjectID, "publish", []any{"news", "hello"}},
+		{events.ObjectID, "unsubscribe", []any{"news", "PYRO:listener@localhost:7000"}},
+		{broker.BusID, "topics", nil},
+	} {
+		t.Run(tt.method, func(t *testing.T) {
+			t.Parallel()
+			for range 5 { // the event server and the first call race for the leader
+				n := newNode(t, single(t))
+				uri := n.URI()
+				uri.Object = tt.object
+				proxy := core.NewProxy(uri, core.ProxyOptions{})
+				result := make(chan error, 1)
+				go func() { result <- proxy.Call(t.Context(), tt.method, nil, tt.args...) }()
+				run(t.Context(), t, n)
+				check(t, wait(t, result, "the reply"))
+				proxy.Close()
+				n.Close()
+			}
+		})
 	}
 }

@@ -98,16 +98,16 @@ func (b bus) callRemove(ctx context.Context, args []any) (any, error) {
 }
 
 func (b bus) callTopics(ctx context.Context, _ []any) (any, error) {
+	seen, err := b.auth.visible(ctx)
+	if err != nil {
+		return nil, err
+	}
 	if !b.isRunning() {
 		return nil, errNotRunning()
 	}
 	view, err := b.cluster.View(ctx)
 	if err != nil {
 		return nil, unavailable(err)
-	}
-	seen, err := b.auth.visible(ctx)
-	if err != nil {
-		return nil, err
 	}
 	topics := python.Set{}
 	for t := range view.Topics("") {

@@ -58,7 +58,8 @@ func (h *host) isRunning() bool {
 	}
 }
 
-// errNotRunning returns the exception that makes a client fail over.
+// errNotRunning returns the exception that makes a client fail over.  A method checks its caller's permission
+// first, because a starting node holds calls back in that check until the broker runs.
 func errNotRunning() error {
 	return python.ConnectionClosedError.New("the event server of this node does not run")
 }

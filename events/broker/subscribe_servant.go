@@ -82,9 +82,6 @@ func (b *Broker) callUnsubscribe(ctx context.Context, args []any) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !b.isRunning() {
-		return nil, errNotRunning()
-	}
 	var patterns []string
 	for _, text := range texts {
 		known, err := b.unsubscribable(ctx, text)
@@ -92,6 +89,9 @@ func (b *Broker) callUnsubscribe(ctx context.Context, args []any) (any, error) {
 			return nil, err
 		}
 		patterns = append(patterns, known...)
+	}
+	if !b.isRunning() {
+		return nil, errNotRunning()
 	}
 	if len(patterns) == 0 {
 		return nil, nil // nobody can have subscribed to them
