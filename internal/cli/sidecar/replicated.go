@@ -94,9 +94,9 @@ func (s *Sidecar) checkState(ctx context.Context) error {
 		return err
 	}
 	return errors.New(`the server has more data than the object began with, and joining would overwrite it.  ` +
-		`If only the sidecar was restarted, that data is an outdated copy of the object's state.  ` +
+		`If the server was a member until its sidecar restarted, and the cluster was not restored, that data is an outdated copy.  ` +
 		`To discard the server's data, restart the server or add --overwrite.  ` +
-		`To discard the object's state instead, stop the other sidecars and run "pyro-cluster replicate end --force"`)
+		`To discard the object's state instead, stop the other sidecars and run "pyro-cluster replicate end NAME --force"`)
 }
 
 // emptySize is the size of a state without data.  Zero stands for an unknown size.
