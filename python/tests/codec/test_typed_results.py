@@ -380,7 +380,7 @@ def test_a_result_that_its_validators_cannot_read_stays_at_the_server(service):
 
 def test_a_result_that_only_its_serializer_spoils_is_refused_with_advice(service):
     hint = Annotated[int, AfterValidator(abs), pydantic.PlainSerializer(lambda price: f"${price}")]
-    with pytest.raises(pc.PyroError, match="what its serializer has written"):
+    with pytest.raises(pc.PyroError, match="if the hint has a serializer"):
         service.result(hint, 3, with_class=False)
 
 

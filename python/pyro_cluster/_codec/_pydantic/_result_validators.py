@@ -18,7 +18,7 @@ _NOT_REBUILT = (
     "a validator outside the model {} gets a copy that is made from the model's data, and that copy may lack values: "
     "move the validator into the method or into a model"
 )
-_SERIALIZER_ADVICE = " (the validator gets what its serializer has written, so move one of the two into the method)"
+_SERIALIZER_ADVICE = " (if the hint has a serializer, its output is what gets validated: move either into the method)"
 
 
 def choose_result_validators(root: Shape) -> None:
