@@ -324,13 +324,17 @@ test-packages: ## jobs of osBrain, gensim, HpBandSter, PyroLab and PyUtilib (Pyo
 
 RELEASED_IMAGE ?= localhost/pyro-cluster:released
 
-.PHONY: test-kube
-test-kube: image example-images ## the end-to-end test on the Kubernetes of KUBECONFIG, see deploy/k8s/e2e/main.go (STORY='-out story', IMAGE_LOAD=...)
+.PHONY: test-kube go-bank-image
+go-bank-image:
+	GOOS=linux GOARCH=$(ARCH) $(GO) build -o bin/go-bank/server ./deploy/k8s/e2e/gobank
+	$(ENGINE) build -t localhost/go-bank:1 -f examples/greeter/server/Containerfile bin/go-bank
+	$(ENGINE) save localhost/go-bank:1 >bin/go-bank.tar
+test-kube: image example-images go-bank-image ## the end-to-end test on the Kubernetes of KUBECONFIG, see deploy/k8s/e2e/main.go (STORY='-out story', IMAGE_LOAD=...)
 	@go build -o bin/story ./deploy/k8s/e2e
 	@scripts/helm.sh
 	@scripts/released-chart.sh bin/released '$(RELEASED_IMAGE)' '$(ARCH)'
 	PATH="$$PATH:$(CURDIR)/.cache/helm/bin" bin/story -archive '$(IMAGE_ARCHIVE)' -image '$(IMAGE)' -released-image '$(RELEASED_IMAGE)' \
-	  -bank-archive bin/bank.tar -bank-archive bin/readme-bank.tar -bank-archive bin/stock-bank.tar $(STORY)
+	  -bank-archive bin/bank.tar -bank-archive bin/readme-bank.tar -bank-archive bin/stock-bank.tar -bank-archive bin/go-bank.tar $(STORY)
 
 COMPOSE ?= podman-compose
 

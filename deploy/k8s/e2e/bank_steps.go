@@ -21,7 +21,7 @@ func (s *testRun) bankSteps() []step {
 		{part: withBanks, key: "bank-update", name: "roll the banks to a new version", planned: true, run: s.updateBanks},
 		{part: withBanks, key: "bank-scale-up", name: "scale the banks to 5", planned: true, run: s.scaleBanks(5)},
 		{part: withBanks, key: "bank-scale-down", name: "scale the banks to 2", planned: true, run: s.scaleBanks(2)},
-		{part: withBanks, key: "bank-drain", name: "drain the primary's machine", planned: true, run: s.drainPrimary},
+		{part: withBanks, key: "bank-drain", name: "drain the machine of each bank's primary", planned: true, run: s.drainPrimaries},
 		{part: withBanks, key: "bank-delete-all", name: "delete all pods of the banks at once", run: s.deleteBanks},
 		{part: withBanks, key: "bank-restore", name: "lose the nodes' volumes, restore a backup", run: s.restore},
 	}
@@ -69,6 +69,7 @@ type member struct {
 	URI     string `json:"uri"`
 	InSync  bool   `json:"in_step"`
 	Primary bool   `json:"primary"`
+	Role    string `json:"role"` // of a server in Go, which has neither of the two above
 }
 
 func (s *testRun) members(ctx context.Context, bank workload) ([]member, error) {
@@ -101,17 +102,26 @@ func (s *testRun) scaleBanks(replicas int) func(context.Context) (string, error)
 	}
 }
 
-// drainPrimary evicts the primary of the package's bank, and the test's other pods on its machine.
-func (s *testRun) drainPrimary(ctx context.Context) (string, error) {
-	machine, err := s.machineOfPrimary(ctx, s.banks[0])
-	if err != nil {
-		return "", err
+// drainPrimaries evicts the primary of each bank in turn, with the test's other pods on its machine.
+func (s *testRun) drainPrimaries(ctx context.Context) (string, error) {
+	var machines []string
+	for _, bank := range s.banks {
+		machine, err := s.machineOfPrimary(ctx, bank)
+		if err != nil {
+			return "", err
+		}
+		if err := s.drainNode(ctx, machine, drainTimeout); err != nil {
+			return "", err
+		}
+		if _, err := s.kube.run(ctx, "uncordon", machine); err != nil {
+			return "", err
+		}
+		if err := s.ready(ctx); err != nil {
+			return "", err
+		}
+		machines = append(machines, machine)
 	}
-	if err := s.drainNode(ctx, machine, drainTimeout); err != nil {
-		return "", err
-	}
-	_, err = s.kube.run(ctx, "uncordon", machine)
-	return machine, err
+	return strings.Join(machines, ", "), nil
 }
 
 func (s *testRun) machineOfPrimary(ctx context.Context, bank workload) (string, error) {
@@ -127,7 +137,7 @@ func (s *testRun) machineOfPrimary(ctx context.Context, bank workload) (string, 
 		address := "@" + net.JoinHostPort(p.Status.PodIP, "")
 		name := "@" + strings.NewReplacer(".", "-", ":", "-").Replace(p.Status.PodIP) + "." // under TLS
 		isPrimary := func(m member) bool {
-			return m.Primary && (strings.Contains(m.URI, address) || strings.Contains(m.URI, name))
+			return (m.Primary || m.Role == "primary") && (strings.Contains(m.URI, address) || strings.Contains(m.URI, name))
 		}
 		if slices.ContainsFunc(members, isPrimary) {
 			return p.Spec.NodeName, nil

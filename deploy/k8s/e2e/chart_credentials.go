@@ -25,7 +25,7 @@ func (s *testRun) checkAccess(ctx context.Context) (string, error) {
 	if _, err := s.kube.run(ctx, "exec", "broker-0", "--", program, "backup", "save", "-"); err != nil {
 		return "", err
 	}
-	return "", errors.Join(s.checkScrape(ctx), s.checkDenied(ctx, "bank"), s.checkStranger(ctx))
+	return "", errors.Join(s.checkScrape(ctx), s.checkDenied(ctx, "bank"), s.checkDenied(ctx, goBank), s.checkStranger(ctx))
 }
 
 // checkScrape waits, since DNS caches may not know the names of new nodes yet.
@@ -48,21 +48,22 @@ func (s *testRun) checkDenied(ctx context.Context, name string) error {
 	return refusedWith(err, "prometheus may not call", "a deposit of Prometheus at "+name)
 }
 
-// checkStranger calls the nodes and a bank from a pod that has only the public certificate of the CA.
+// checkStranger calls the nodes and the banks from a pod that has only the public certificate of the CA.
 func (s *testRun) checkStranger(ctx context.Context) error {
 	err := s.installServers(ctx, s.kube, "stranger", "--values="+chartValues+"stranger.yaml", "--set=certManager.enabled=false")
 	if err != nil {
 		return err
 	}
-	members, err := s.members(ctx, s.banks[0])
+	uris, err := s.bankURIs(ctx)
 	if err != nil {
 		return err
 	}
-	for _, try := range []struct{ uri, ca, reason string }{
-		{"PYRONAME:bank", "", "requires TLS"},
-		{"PYRONAME:bank", "/ca/ca.crt", "certificate required"},
-		{members[0].URI, "/ca/ca.crt", "certificate required"},
-	} {
+	type attempt struct{ uri, ca, reason string }
+	attempts := []attempt{{"PYRONAME:bank", "", "requires TLS"}}
+	for _, uri := range append(uris, "PYRONAME:bank") {
+		attempts = append(attempts, attempt{uri, "/ca/ca.crt", "certificate required"})
+	}
+	for _, try := range attempts {
 		_, err := s.kube.run(ctx, "exec", "deployment/stranger", "--", "pyro-cluster", "call", try.uri, "deposit", "bank-0", "1", "--tls-ca="+try.ca)
 		if err := refusedWith(err, try.reason, "a stranger's deposit at "+try.uri); err != nil {
 			return err
@@ -87,7 +88,7 @@ func (s *testRun) renewCertificates(ctx context.Context) (string, error) {
 			return "", err
 		}
 	}
-	for _, name := range []string{"bank", "shop", "broker-serving-cert", "broker-raft-cert"} {
+	for _, name := range []string{"bank", goBank, "shop", "broker-serving-cert", "broker-raft-cert"} {
 		if _, err := s.kube.run(ctx, "patch", "certificate", name, "--subresource=status", "--type=json", "--patch="+renewal); err != nil {
 			return "", err
 		}
@@ -126,17 +127,34 @@ func (s *testRun) tryOtherIdentities(ctx context.Context) (string, error) {
 
 // tlsAddresses returns where the banks and the nodes take calls.
 func (s *testRun) tlsAddresses(ctx context.Context) ([]string, error) {
-	members, err := s.members(ctx, s.banks[0])
+	uris, err := s.bankURIs(ctx)
 	if err != nil {
 		return nil, err
 	}
 	var addresses []string
-	for _, m := range members {
-		_, address, _ := strings.Cut(m.URI, "@")
+	for _, uri := range uris {
+		_, address, _ := strings.Cut(uri, "@")
 		addresses = append(addresses, address)
 	}
 	for i := range s.nodes.Spec.Replicas {
 		addresses = append(addresses, s.nodeHost(i)+":9090")
 	}
 	return addresses, nil
+}
+
+// bankURIs returns those of all servers of the banks.
+func (s *testRun) bankURIs(ctx context.Context) (uris []string, err error) {
+	for _, bank := range s.banks {
+		members, err := s.members(ctx, bank)
+		if err != nil {
+			return nil, err
+		}
+		if len(members) != bank.Spec.Replicas {
+			return nil, fmt.Errorf("%s has the members %+v, want %d", bank.ref(), members, bank.Spec.Replicas)
+		}
+		for _, m := range members {
+			uris = append(uris, m.URI)
+		}
+	}
+	return uris, nil
 }

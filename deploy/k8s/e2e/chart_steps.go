@@ -12,8 +12,9 @@ func (s *testRun) chartSteps() []step {
 	return []step{
 		{part: withCharts, key: "chart-access", name: "serve Prometheus and commands, refuse strangers", planned: true, run: s.checkAccess},
 		{part: withCharts, key: "chart-update", name: "upgrade the bank to a new version", planned: true, run: s.upgradeBank},
+		{part: withCharts, key: "chart-update-go", name: "roll the bank in Go", planned: true, run: s.updateGoBank},
 		{part: withCharts, key: "chart-renew", name: "renew the certificates", planned: true, run: s.renewCertificates},
-		{part: withCharts, key: "chart-drain", name: "drain the machine of the chart's primary", planned: true, run: s.drainPrimary},
+		{part: withCharts, key: "chart-drain", name: "drain the machine of each bank's primary", planned: true, run: s.drainPrimaries},
 		{part: withCharts, key: "chart-typo", name: "try an ACL with a typo", planned: true, run: s.tryTypo},
 		{part: withCharts, key: "chart-identity", name: "try another issuer, and a misspelt name for the bank", planned: true, run: s.tryOtherIdentities},
 		{part: withCharts, key: "chart-namespace", name: "run a group and stock servers in another namespace", planned: true, run: s.serveElsewhere},
@@ -29,6 +30,10 @@ func (s *testRun) upgradeBank(ctx context.Context) (string, error) {
 		return "", err
 	}
 	return "", s.checkVersion2(ctx)
+}
+
+func (s *testRun) updateGoBank(ctx context.Context) (string, error) {
+	return s.update(ctx, s.banks[1])
 }
 
 // tryTypo checks that invalid rules do not reach the StatefulSet.

@@ -14,6 +14,8 @@ const (
 	nodesChart   = "deploy/k8s/chart"
 	serversChart = "deploy/k8s/server-chart"
 	chartValues  = "deploy/k8s/e2e/charts/"
+
+	goBank = "go-bank" // the release and the replicated object of ./gobank
 )
 
 // helm runs Helm in the namespace of k.
@@ -60,11 +62,23 @@ func (s *testRun) installCharts(ctx context.Context) (_ string, err error) {
 	if s.servers, err = s.kube.one(ctx, "deployment"); err != nil {
 		return "", err
 	}
-	s.banks = []workload{s.servers}
-	if err := s.installServers(ctx, s.kube, "shop", "--values="+chartValues+"shop.yaml", pythonCommand(callersSource, "bank")); err != nil {
+	inGo, err := s.installGoBank(ctx)
+	if err != nil {
+		return "", err
+	}
+	s.banks = []workload{s.servers, inGo}
+	if err := s.installServers(ctx, s.kube, "shop", "--values="+chartValues+"shop.yaml", pythonCommand(callersSource, "bank", goBank)); err != nil {
 		return "", err
 	}
 	return "", s.awaitCallers(ctx, "deployment/shop")
+}
+
+func (s *testRun) installGoBank(ctx context.Context) (bank workload, err error) {
+	err = s.installServers(ctx, s.kube, goBank, "--set=image="+s.opts.bankRegistry+"/go-bank:1", "--set-string=podLabels."+testLabel)
+	if err == nil {
+		err = s.kube.get(ctx, &bank, "get", "deployment", goBank)
+	}
+	return bank, err
 }
 
 // restrictedNamespace makes a further namespace, which enforces the Pod Security level "restricted".

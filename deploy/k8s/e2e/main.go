@@ -1,10 +1,10 @@
 // Command e2e, built as bin/story, is the end-to-end test on Kubernetes.  It installs pyro-cluster in the cluster of
 // KUBECONFIG, and puts it through updates, kills, a node crash, drains and scaling, while a load
 // test makes calls and names are registered.  It then does much the same to the Python banks of
-// examples/kubernetes, and restores a backup.  Last it installs both charts with mTLS and an ACL.
-// It prints what callers noticed.  It exits with 1 if
-// a call failed in a planned step, or if a registration or a deposit was lost or doubled in any
-// step.  Duplicates among the load test's calls are not checked, because a pod takes its ledger with it.
+// examples/kubernetes, and restores a backup.  Last it installs both charts with mTLS and an ACL,
+// and with a bank in each language.  It prints what callers noticed.  It exits with 1 if a call failed in a planned
+// step, or if a registration or a deposit was lost or doubled in any step.  Duplicates among the load test's calls
+// are not checked, because a pod takes its ledger with it.
 //
 // "make test-kube" runs it.  It needs cert-manager in the namespace cert-manager, the history of git, kubectl, podman
 // (or ENGINE=docker), three schedulable machines, a default StorageClass, and permission to create namespaces and a
@@ -85,11 +85,11 @@ func parseOptions(args []string, getenv func(string) string, stderr io.Writer) (
 	f.StringVar(&o.manifests, "manifests", "deploy/k8s/e2e", "folder of the kustomization to install")
 	f.StringVar(&o.image, "image", "", "image of all containers, if not that of the manifests")
 	f.StringVar(&o.archive, "archive", "", "archive of the image, for IMAGE_LOAD")
-	f.Func("bank-archive", "`archive` of a Python example's image, for IMAGE_LOAD; repeat it for each", func(path string) error {
+	f.Func("bank-archive", "`archive` of a bank's image, for IMAGE_LOAD; repeat it for each", func(path string) error {
 		o.bankArchives = append(o.bankArchives, path)
 		return checkFile("-bank-archive", path)
 	})
-	f.StringVar(&o.bankRegistry, "bank-registry", "localhost", "`registry` with the images bank:1, readme-bank:1 and stock-bank:1")
+	f.StringVar(&o.bankRegistry, "bank-registry", "localhost", "`registry` with the images bank:1, readme-bank:1, stock-bank:1 and go-bank:1")
 	f.StringVar(&o.releasedImage, "released-image", "localhost/pyro-cluster:released", "image of the last release, as in "+released+"image.tar")
 	f.StringVar(&o.namespace, "namespace", "pyro-story", "namespace to make, and to remove in the end; those of the charts begin with it")
 	f.StringVar(&o.out, "out", "", "folder for the table (story.md, story.json), the load test's report, and diagnostics after a failure")

@@ -42,7 +42,7 @@ func TestOptions(t *testing.T) {
 		{"no time", []string{"-limit", "1s"}, noEnv, `-limit is 1s: give 10s or more`},
 		{"namespace of others", []string{"-namespace", "kube-system"}, noEnv, `-namespace is "kube-system": it is removed in the end, so give one of the story's own`},
 		{"default namespace", []string{"-namespace", "default"}, noEnv, `-namespace is "default": it is removed in the end, so give one of the story's own`},
-		{"unknown step", []string{"-only", "call,dance"}, noEnv, `-only has "dance": give some of call,update-servers,update-nodes,update-degraded,kill-leader,crash-node,drain,delete-all,scale-up,scale-down,bank-update,bank-scale-up,bank-scale-down,bank-drain,bank-delete-all,bank-restore,chart-access,chart-update,chart-renew,chart-drain,chart-typo,chart-identity,chart-namespace,chart-released`},
+		{"unknown step", []string{"-only", "call,dance"}, noEnv, `-only has "dance": give some of call,update-servers,update-nodes,update-degraded,kill-leader,crash-node,drain,delete-all,scale-up,scale-down,bank-update,bank-scale-up,bank-scale-down,bank-drain,bank-delete-all,bank-restore,chart-access,chart-update,chart-update-go,chart-renew,chart-drain,chart-typo,chart-identity,chart-namespace,chart-released`},
 		{"command without a place", nil, env("NODE_CRASH", "reboot"), `NODE_CRASH is "reboot", with 0 %s: write one %s for the node`},
 		{"load without archive", nil, env("IMAGE_LOAD", "load %s"), `IMAGE_LOAD without -archive: name the image's archive`},
 		{"no such archive", []string{"-archive", dir + "/none"}, env("IMAGE_LOAD", "load %s"), `-archive: stat ` + dir + `/none: no such file or directory`},

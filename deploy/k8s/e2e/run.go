@@ -21,7 +21,7 @@ type testRun struct {
 	registry *registrar
 	nodes    workload   // the StatefulSet
 	servers  workload   // the Deployment
-	banks    []workload // the Deployments of bankNames, once they are installed
+	banks    []workload // the Deployments of bankNames, or later the charts' banks in Python and Go
 	watch    string     // the Kubernetes node of the observer
 	callers  string     // the pod or the Deployment of the Python callers
 

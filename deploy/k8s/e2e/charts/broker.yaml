@@ -4,9 +4,10 @@ acl:
   - {who: admin, may: all}
   - {who: prometheus, may: lookup}
   - {who: bank, may: "register:bank"}
+  - {who: go-bank, may: "register:go-bank"}
   - {who: group, may: "register:group"}
   - {who: stock, may: ["register:stock*", "lookup:stock*"]}
-  - {who: shop, may: ["lookup:bank", "call:bank.*"]}
+  - {who: shop, may: ["lookup:bank", "call:bank.*", "lookup:go-bank", "call:go-bank.*"]}
 podLabels: {pyro-cluster/story: "yes"}
 networkPolicy: {from: [{namespaceSelector: {}}]} # the test makes further namespaces
 
