@@ -29,9 +29,13 @@ func TestReplacedLeaderEndsItsTermWhileItsDiskHangs(t *testing.T) {
 		case <-time.After(limit):
 			t.Fatal("the term goes on")
 		}
-		call := callOf(t, servedcall.Caller{})
-		if err := old.Refusal(call); !errors.Is(err, ErrNoLeader) {
+		// If a heartbeat has made the node a follower already, it refuses only the calls that need its log.
+		if err := old.Refusal(callOf(t, servedcall.Caller{NeedsLog: true})); !errors.Is(err, ErrNoLeader) {
 			t.Errorf("while the disk hangs: got %v, want %v", err, ErrNoLeader)
+		}
+		call := callOf(t, servedcall.Caller{})
+		if _, err := old.View(call); !errors.Is(err, ErrNoLeader) {
+			t.Errorf("a read while the disk hangs: got %v, want %v", err, ErrNoLeader)
 		}
 
 		free()
