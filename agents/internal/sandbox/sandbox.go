@@ -49,9 +49,15 @@ type module struct {
 	used   uint64
 }
 
+// creating lets one goroutine at a time create a cache or a runtime.  On their first use, wazero 1.12 writes its
+// version to a global variable without a lock.
+var creating sync.Mutex
+
 // New returns a sandbox.  If dir is not empty, it caches the latest compiled modules there, up to 1
 // GiB, so that a restart need not compile them again.
 func New(ctx context.Context, dir string) (*Sandbox, error) {
+	creating.Lock()
+	defer creating.Unlock()
 	cache := wazero.NewCompilationCache()
 	if dir != "" {
 		var err error

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/tetratelabs/wazero"
@@ -56,6 +57,9 @@ func assemble(functions [][]byte, more ...[]byte) []byte {
 	return module
 }
 
+// creating guards a global variable of wazero, as in the package sandbox.
+var creating sync.Mutex
+
 // run confines a module and runs it.  It returns the result, and how often the check was called.
 func run(t *testing.T, module []byte) (result uint64, checks int) {
 	t.Helper()
@@ -63,7 +67,9 @@ func run(t *testing.T, module []byte) (result uint64, checks int) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	creating.Lock()
 	r := wazero.NewRuntime(t.Context())
+	creating.Unlock()
 	defer r.Close(t.Context())
 	host := r.NewHostModuleBuilder("host")
 	host.NewFunctionBuilder().WithFunc(func() uint32 { return 7 }).Export("seven")
