@@ -233,7 +233,11 @@ func TestCalibrateOutage(t *testing.T) {
 			_, rep := m.run(t, cfg)
 			within(t, "gap", rep.Total.GapMS, millis(m.outage), 0.05)
 			within(t, "recovery", *rep.Faults[0].RecoveryMS, test.recovery*millis(m.outage), 0.05)
-			if !rep.OK {
+			var failedBy []string
+			if test.refuses { // the model's outage has no phase that would excuse them
+				failedBy = []string{"errors"}
+			}
+			if !slices.Equal(rep.FailedBy, failedBy) || len(rep.Problems) != len(failedBy) {
 				t.Errorf("%+v: got the problems %q", test, rep.Problems)
 			}
 		}
