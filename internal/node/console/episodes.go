@@ -211,9 +211,9 @@ func levelIn(s *diagnosis.Status, c naming.Condition) (level string, isCause boo
 		return p.Condition == c.Kind && p.Object == c.Object && p.Topic == c.Topic && p.Subscription == c.Subscription
 	})
 	switch {
-	case i < 0:
-		// The status merges the groups that are down into one problem, and has its own text for a
-		// cluster that is still forming.
+	case c.Kind == diagnosis.Forming: // followLeaderLocked records it, if it lasts longer than a normal start
+		return "bad", false
+	case i < 0: // the status merges the groups that are down into one problem
 		return "bad", c.Kind == diagnosis.GroupDown
 	case s.Problems[i].Outage:
 		return "bad", s.Problems[i].Cause == ""

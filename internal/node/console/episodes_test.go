@@ -106,6 +106,30 @@ func TestLostQuorumIsRemembered(t *testing.T) {
 	})
 }
 
+func TestFormingIsRememberedOnlyIfItLasts(t *testing.T) {
+	for d, want := range map[time.Duration]int{2 * time.Second: 0, 2 * time.Minute: 1} {
+		t.Run(d.String(), func(t *testing.T) {
+			inBubble(t, func(t *testing.T, n *consoletest.Node) {
+				h := newHistory(n)
+				before := map[string]naming.NodeHealth{}
+				for _, id := range []string{"n1", "n2", "n3"} {
+					n.Change(id, func(node *naming.NodeHealth) { before[id], node.Role, node.Leader = *node, "nonvoter", "" })
+				}
+				h.report(d, naming.Condition{Kind: "forming", What: "The cluster is still forming: 2 of 3 expected nodes"})
+				for id, was := range before {
+					n.Change(id, func(node *naming.NodeHealth) { *node = was })
+				}
+				h.report(2 * time.Minute)
+
+				got := textOf(get(h.page, "/").Body.String())
+				if strings.Count(got, "Outage") != want || strings.Count(got, "still forming") != want {
+					t.Errorf("after forming for %v: got %s, want %d outages", d, got, want)
+				}
+			})
+		})
+	}
+}
+
 func TestOutageIsOneEpisode(t *testing.T) {
 	inBubble(t, func(t *testing.T, n *consoletest.Node) {
 		h := newHistory(n)
