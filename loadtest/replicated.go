@@ -146,7 +146,7 @@ func poll(ctx context.Context, try func(context.Context) error) (last error) {
 	defer cancel()
 	for {
 		err := try(ctx)
-		if err == nil || last == nil || ctx.Err() == nil {
+		if err == nil || last == nil || !deadline.HasEnded(ctx) {
 			last = err
 		}
 		if err == nil || !deadline.Sleep(ctx, statusPoll) {

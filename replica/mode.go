@@ -8,6 +8,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/builds"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/versions"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/deadline"
 )
 
 // The errors of a replica whose object is stored in the other mode.
@@ -69,7 +70,7 @@ func oldestRecord(ctx context.Context, log eventLog) (record []byte, err error) 
 			}
 			return record == nil && e.number < last
 		})
-		isLate := reading.Err() != nil && ctx.Err() == nil
+		isLate := deadline.HasEnded(reading) && ctx.Err() == nil
 		cancel()
 		if err == nil || !isLate {
 			return record, err

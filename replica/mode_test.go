@@ -1,8 +1,10 @@
 package replica
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/builds"
 )
@@ -40,4 +42,31 @@ func TestCheckMode(t *testing.T) {
 			}
 		})
 	}
+}
+
+// frozenOnce is a log whose first read gets no answer.  Like a real call, that read fails just before its context ends.
+type frozenOnce struct {
+	*fakeLog
+	hasThawed bool
+}
+
+func (l *frozenOnce) read(ctx context.Context, from uint64) ([]event, error) {
+	if l.hasThawed {
+		return l.fakeLog.read(ctx, from)
+	}
+	l.hasThawed = true
+	end, _ := ctx.Deadline()
+	time.Sleep(time.Until(end) - time.Microsecond)
+	return nil, context.DeadlineExceeded
+}
+
+func TestCheckModeOutlastsAFrozenNode(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		log := &frozenOnce{fakeLog: newFakeLog()}
+		log.append(t.Context(), 0, []byte{builds.KindCalls})
+		if err := checkMode(t.Context(), config{log: log, snapshots: newFakeLog()}, false); err != nil {
+			t.Errorf("got %v, want the replica to start", err)
+		}
+	})
 }

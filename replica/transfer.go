@@ -57,7 +57,7 @@ func (m *member) freshSnapshot(ctx context.Context) error {
 	for timeout := transferTimeout; ; timeout = min(2*timeout, 5*time.Minute) {
 		attempt, cancel := context.WithTimeout(ctx, timeout)
 		err := m.requestSnapshot(attempt)
-		timedOut := attempt.Err() != nil && ctx.Err() == nil
+		timedOut := deadline.HasEnded(attempt) && ctx.Err() == nil
 		cancel()
 		if err == nil || !timedOut {
 			return err

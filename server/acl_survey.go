@@ -14,6 +14,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/servedcall"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/deadline"
 	"github.com/pyro-cluster/pyro-cluster/internal/client/servertoken"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/conductor"
 	"github.com/pyro-cluster/pyro-cluster/naming"
@@ -111,20 +112,17 @@ func objectsByAddress(byName map[string][]python.URI) map[string][]python.URI {
 func (n *Node) askServers(ctx context.Context, byAddress map[string][]python.URI) map[python.URI]bool {
 	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
-	end, _ := ctx.Deadline()
-	// A connection's deadline may pass a moment before ctx reports it.
-	isOver := func() bool { return ctx.Err() != nil || !time.Now().Before(end) }
 	slots := make(chan struct{}, surveyWorkers)
 	var mu sync.Mutex // guards answers
 	answers := map[python.URI]bool{}
 	ask := func(uri python.URI) (hasGuard bool) {
 		slots <- struct{}{}
 		defer func() { <-slots }()
-		if isOver() {
+		if deadline.HasEnded(ctx) {
 			return false
 		}
 		hasGuard, hasConfirmed := n.confirms(ctx, uri)
-		if !isOver() {
+		if !deadline.HasEnded(ctx) {
 			mu.Lock()
 			defer mu.Unlock()
 			answers[uri] = hasConfirmed

@@ -154,7 +154,7 @@ func (w *worker) mayFinish(owner string) (may, isRefused bool) {
 		if isYes(answer) {
 			return true, false
 		}
-		isRefused = isRefused || (ctx.Err() == nil && !slices.Equal(answer, []byte{unsure}))
+		isRefused = isRefused || (!deadline.HasEnded(ctx) && !slices.Equal(answer, []byte{unsure}))
 		if !deadline.Sleep(ctx, predecessorPoll) {
 			return false, isRefused
 		}

@@ -62,9 +62,7 @@ func (c *callbacks) mayHaveBacklog(ctx context.Context, node string) bool {
 	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
 	answer, err := c.cluster.Send(ctx, node, []byte{backlogRequest})
-	end, _ := ctx.Deadline()
-	isLate := ctx.Err() != nil || !time.Now().Before(end)
-	return isYes(answer) || (err != nil && isLate)
+	return isYes(answer) || (err != nil && deadline.HasEnded(ctx))
 }
 
 // hasBacklog reports whether a worker of this node has work, and does not hang.

@@ -10,6 +10,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/protocol/varint"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/wait/deadline"
 )
 
 // A state with tables may not fit into a message, or into a node's memory.  So clients read and write it
@@ -175,7 +176,7 @@ func (v *supervisor) tryChain(ctx context.Context, c *chain) error {
 		if err == nil || errors.Is(err, errChainPurged) {
 			return err
 		}
-		if ctx.Err() != nil {
+		if deadline.HasEnded(ctx) {
 			return fmt.Errorf("member %s has not taken the state in time: try a longer --timeout", m.uri)
 		}
 		errs = append(errs, fmt.Errorf("%s: %w", m.uri, err))

@@ -145,7 +145,7 @@ func (s *Service) awaitSync(ctx context.Context, name string, d *Definition, abs
 		status, err := s.statusOf(ctx, name)
 		if err == nil {
 			last = status
-		} else if ctx.Err() == nil || last.Object == "" {
+		} else if !deadline.HasEnded(ctx) || last.Object == "" {
 			return "", true, asException(err)
 		}
 		var problems []string

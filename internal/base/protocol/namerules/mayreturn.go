@@ -39,17 +39,10 @@ func AwaitName(ctx context.Context, lookUp func() error) error {
 	err := lookUp()
 	for MayReturn(err) && deadline.Sleep(ctx, lookupPause) {
 		next := lookUp()
-		if next != nil && hasEnded(ctx) { // the lookup was cut short, and its error would hide the cause
+		if next != nil && deadline.HasEnded(ctx) { // the lookup was cut short, and its error would hide the cause
 			break
 		}
 		err = next
 	}
 	return err
-}
-
-// hasEnded reports whether ctx is done or past its deadline.  A socket's timer may fire before the
-// context's timer, so ctx.Err alone is not enough.
-func hasEnded(ctx context.Context) bool {
-	end, bounded := ctx.Deadline()
-	return ctx.Err() != nil || (bounded && !time.Now().Before(end))
 }
