@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 	"text/template"
 	"time"
@@ -103,10 +104,12 @@ func (o observer) end(ctx context.Context, limit time.Duration) (json.RawMessage
 	return reportIn(log)
 }
 
-// reportIn extracts the JSON report from the load test's log, where progress precedes it and a
-// verdict may follow.
+// verdictLine is what a load test that fails prints last, to stderr.  A pod's log may have it amid the lines of stdout.
+var verdictLine = regexp.MustCompile(`(?m)^pyro-cluster: .*\n`)
+
+// reportIn extracts the JSON report from the load test's log, where progress precedes it.
 func reportIn(log string) (json.RawMessage, error) {
-	_, text, ok := strings.Cut("\n"+log, "\n{")
+	_, text, ok := strings.Cut("\n"+verdictLine.ReplaceAllString(log, ""), "\n{")
 	if !ok {
 		return nil, errors.New("the load test ended without a report")
 	}

@@ -28,6 +28,7 @@ spec:
     - --work={{.Work}}
     - --rate={{.Rate}}
     - --timeout={{.Timeout}}
+    - --slo=errors<1% # calls may fail in a crash, and the test allows none in the planned steps
     - --warmup=2s
     - --interval=1s
     - --duration=24h # the test ends it

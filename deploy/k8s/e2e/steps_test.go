@@ -213,6 +213,7 @@ func TestReportIn(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct{ name, log, want, err string }{
 		{"behind progress", "steered by PYRO:x\n  1.0 of 10 s {\n{\n \"ok\": true\n}\npyro-cluster: loadtest run: x\n", "{\n \"ok\": true\n}", ""},
+		{"around the verdict", "{\npyro-cluster: loadtest run: x\n \"ok\": false\n}\n", "{\n \"ok\": false\n}", ""},
 		{"alone", "{}", "{}", ""},
 		{"none", "calling\n  1.0 of 10 s\n", "", "the load test ended without a report"},
 		{"half of one", "calling\n{\n \"ok\": tr", "", "the load test's report: unexpected EOF"},
