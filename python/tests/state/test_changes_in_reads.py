@@ -62,8 +62,9 @@ HARMLESS = {
     "equal string": ("['ab', 'ab']", "{0}.__setitem__(0, ''.join(['a', 'b']))"),
     "order of a set": ("set(range(0, 64, 8))", "({0}.update(range(100, 900)), {0}.difference_update(range(100, 900)))"),
     "change that is undone": ("{'a': 1, 'b': float('nan')}", "{0}.update(a={0}.pop('a'))"),
-    "statistics of a frame": ("__import__('pandas').DataFrame({'a': [1.0], 'b': [2]})", "{}.describe()"),
 }
+# "make test" does not install pandas.
+STATISTICS = ("__import__('pandas').DataFrame({'a': [1.0], 'b': [2]})", "{}.describe()")
 CHANGES = {
     "field": ("Account()", "setattr({}, 'balance', 1)"),
     "field beside a cache": ("Account()", "({0}.lock, setattr({0}, 'balance', 1))"),
@@ -85,9 +86,14 @@ CHANGES = {
 VALUE = "shop.accounts[0]"
 
 
-@pytest.mark.parametrize("kind", HARMLESS)
-def test_harmless_read_is_answered(mapping, kind):
-    value, read = HARMLESS[kind]
+@pytest.mark.parametrize(
+    ("value", "read"),
+    [
+        *(pytest.param(*case, id=kind) for kind, case in HARMLESS.items()),
+        pytest.param(*STATISTICS, id="statistics of a frame", marks=pytest.mark.long),
+    ],
+)
+def test_harmless_read_is_answered(mapping, value, read):
     server = Deployment(RECORDS, mapping, allow="['pandas', 'pyarrow']")
     server.write(f"{VALUE} = {value}")
     for _ in range(2):
