@@ -154,7 +154,10 @@ func (w *worker) mayFinish(owner string) (may, isRefused bool) {
 		if isYes(answer) {
 			return true, false
 		}
-		isRefused = isRefused || (!deadline.HasEnded(ctx) && !slices.Equal(answer, []byte{unsure}))
+		isUnsure := slices.Equal(answer, []byte{unsure})
+		if !isUnsure && !deadline.HasEnded(ctx) {
+			isRefused = true
+		}
 		if !deadline.Sleep(ctx, predecessorPoll) {
 			return false, isRefused
 		}
