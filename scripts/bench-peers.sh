@@ -12,7 +12,7 @@ usage='usage: bench-peers.sh [grpc] [python] [etcd] [nats] [postgres] [slow-disk
 cache=$PWD/.cache/peers
 python=${PCLUSTER_PYTHON:-$PWD/.venv/bin/python}
 ice_version=3.8.3
-restate_version=1.7.12
+restate_version=1.7.12 # the latest for which npm has restatectl
 restate_sdk_version=1.5.5
 restate=$cache/restate-$restate_version-$restate_sdk_version
 
@@ -55,12 +55,19 @@ prepare_faults() {
 }
 run_faults() { with_package bin/bench-faults -python "$cache/faults/bin/python" "$@"; }
 
+# install_etcd builds the version of etcd whose client the benchmarks use.  The packages of Debian and conda-forge are
+# years older, and "go install" refuses etcd's module because of its replace directives.
 install_etcd() {
-    PATH=$PATH:$cache/etcd/bin
-    if ! have etcd; then
-        have micromamba || fail "put etcd on the PATH (Debian: etcd-server), or micromamba, with which this script installs it"
-        micromamba create -y -q -p "$cache/etcd" -c conda-forge etcd
-    fi
+    version=$(go list -m -f '{{.Version}}' go.etcd.io/etcd/client/v3)
+    PATH=$PATH:$cache/etcd-$version
+    have etcd || (
+        mkdir -p "$cache/etcd-$version"
+        cd "$cache/etcd-$version"
+        export GOWORK=off
+        [ -f go.mod ] || go mod init peer
+        go get "go.etcd.io/etcd/server/v3@$version"
+        go build -o etcd go.etcd.io/etcd/server/v3
+    )
 }
 
 prepare_etcd() {
