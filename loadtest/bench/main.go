@@ -2,8 +2,8 @@
 // same machine.  It measures them in turn, with one server process and one client process at a
 // time, and prints rates and their ratios.
 //
-// The project appears twice: as pyro-default, used as the README shows and with default options,
-// and as pyro-cluster, tuned for speed.
+// The project appears twice: as pyro-default, with default options, and as pyro-cluster, tuned for speed.
+// Neither has nodes.  The command in ./production measures the root package, which needs them.
 //
 //	go run ./loadtest/bench [-rounds 3] [-duration 1s] [-warmup 300ms] [-work W1,W2] [-peers pyro-default,grpc-go] [-json FILE]
 //
@@ -55,7 +55,7 @@ const (
 
 func systems() []system {
 	return []system{
-		{oursDefault, peer.PyroDefault(), "as in the README: a group proxy calls an ordinary Go value by name, default options, callers share a connection; W5: one-way calls"},
+		{oursDefault, peer.PyroDefault(), "a group proxy calls an ordinary Go value by name, default options, callers share a connection; W5: one-way calls"},
 		{"grpc-go", grpcGo(), "google.golang.org/grpc without TLS, callers share a connection; W5: a client stream"},
 		{oursTuned, peer.Pyro(), "tuned: core.Daemon and core.Proxy with generated code and busy polling, callers share a connection; W5: one-way calls, written together"},
 		{"rawtcp", rawTCP(), "bare TCP, as many bytes each way as a call of pyro-cluster, a connection for each caller; W5: a write each"},
@@ -115,7 +115,7 @@ func (s settings) reference() string {
 const usage = `Usage: bench [flags]
 
 Compares calls through pyro-cluster with other systems on this machine.  Works: see "bench peer pyro-cluster -h".
-pyro-default calls as the README does, with default options; pyro-cluster is tuned for speed.
+pyro-default calls through a group proxy, with default options; pyro-cluster is tuned for speed.
 
 `
 

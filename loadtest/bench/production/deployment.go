@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"github.com/pyro-cluster/pyro-cluster/core/certs"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/spawn"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/bench/internal/measure"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/bench/internal/pki"
@@ -19,7 +18,7 @@ const (
 	grpcName = "grpc-go"
 	pyroName = "pyro-cluster"
 
-	serverCount  = 3
+	identity     = "program" // the name in the certificate of clients and servers
 	serveCommand = "serve"
 	readyPrefix  = "serving at "
 )
@@ -27,8 +26,8 @@ const (
 // system is one of the compared systems.
 type system struct {
 	// serve runs a server until ctx ends.  It calls announce once the server is ready.
-	serve   func(ctx context.Context, config serverConfig, files *certs.Files) error
-	connect func(*deployment) (client, error)
+	serve   func(ctx context.Context, config serverConfig) error
+	connect func(context.Context, *deployment) (client, error)
 }
 
 var systems = map[string]system{
@@ -43,10 +42,23 @@ type client interface {
 	Close() error
 }
 
+// site says how both systems are deployed.
+type site struct {
+	name     string
+	servers  int64
+	isSecure bool
+}
+
+var sites = []site{
+	{"one server", 1, false},
+	{"three servers, mTLS", 3, true},
+}
+
 // deployment has the processes of one system.
 type deployment struct {
+	site      site
 	dir       *spawn.Dir
-	files     *certs.Files
+	keys      pki.Dir // empty without TLS
 	nodes     spawn.Cluster
 	servers   []*spawn.Process
 	addresses []string
@@ -60,21 +72,19 @@ func (d *deployment) start(ctx context.Context, program, system string) (err err
 	if err != nil {
 		return err
 	}
-	keys := pki.Dir(filepath.Join(d.dir.Path, "pki"))
-	if err := keys.Create(ctx, program); err != nil {
-		return err
-	}
-	d.files, err = certs.Open(keys.Files("program"))
-	if err != nil {
-		return err
-	}
-	if system == pyroName {
-		if err := d.startNode(ctx, program, keys); err != nil {
+	if d.site.isSecure {
+		d.keys = pki.Dir(filepath.Join(d.dir.Path, "pki"))
+		if err := d.keys.Create(ctx, program); err != nil {
 			return err
 		}
 	}
-	for i := range int64(serverCount) {
-		config := serverConfig{System: system, Index: i, Keys: keys, Nodes: d.nodes.Addresses()}
+	if system == pyroName {
+		if err := d.startNode(ctx, program); err != nil {
+			return err
+		}
+	}
+	for i := range d.site.servers {
+		config := serverConfig{System: system, Index: i, Keys: d.keys, Nodes: d.nodes.Addresses()}
 		if err := d.startServer(ctx, config); err != nil {
 			return err
 		}
@@ -83,13 +93,15 @@ func (d *deployment) start(ctx context.Context, program, system string) (err err
 }
 
 // startNode starts the name server.  One node is enough, since calls do not pass through it.
-func (d *deployment) startNode(ctx context.Context, program string, keys pki.Dir) error {
-	rules := filepath.Join(d.dir.Path, "rules.yaml")
-	if err := os.WriteFile(rules, []byte("rules: [{who: program, may: all}]\n"), 0o600); err != nil {
-		return err
+func (d *deployment) startNode(ctx context.Context, program string) error {
+	d.nodes = spawn.Cluster{Program: program, Dir: d.dir.Path, Profile: "default"}
+	if d.site.isSecure {
+		rules := filepath.Join(d.dir.Path, "rules.yaml")
+		if err := os.WriteFile(rules, []byte("rules: [{who: "+identity+", may: all}]\n"), 0o600); err != nil {
+			return err
+		}
+		d.nodes.Flags = append(d.keys.NodeFlags(), "--acl-file", rules)
 	}
-	flags := append(keys.NodeFlags(), "--acl-file", rules)
-	d.nodes = spawn.Cluster{Program: program, Dir: d.dir.Path, Profile: "default", Flags: flags}
 	return d.nodes.Start(ctx, 1)
 }
 
@@ -128,7 +140,7 @@ func (d *deployment) stop() {
 type serverConfig struct {
 	System string
 	Index  int64
-	Keys   pki.Dir
+	Keys   pki.Dir // empty without TLS
 	Nodes  []string
 }
 
@@ -138,11 +150,7 @@ func runServer(ctx context.Context, encoded string) error {
 	if err := json.Unmarshal([]byte(encoded), &config); err != nil {
 		return err
 	}
-	files, err := certs.Open(config.Keys.Files("program"))
-	if err != nil {
-		return err
-	}
-	return systems[config.System].serve(ctx, config, files)
+	return systems[config.System].serve(ctx, config)
 }
 
 // announce tells startServer that this server is ready.

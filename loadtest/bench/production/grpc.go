@@ -2,15 +2,18 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
 	"net"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/resolver"
 	"google.golang.org/grpc/resolver/manual"
 
 	"github.com/pyro-cluster/pyro-cluster/core/certs"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/bench/internal/benchpb"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/bench/internal/pki"
 )
 
 type grpcAdder struct {
@@ -22,12 +25,28 @@ func (s *grpcAdder) Add(_ context.Context, r *benchpb.AddRequest) (*benchpb.Numb
 	return &benchpb.Number{Value: r.A + r.B + s.index}, nil
 }
 
-func serveGRPC(ctx context.Context, config serverConfig, files *certs.Files) error {
+// transport returns the credentials of one end, whose TLS configuration comes from end.
+func transport(keys pki.Dir, end func(*certs.Files) *tls.Config) (credentials.TransportCredentials, error) {
+	if keys == "" {
+		return insecure.NewCredentials(), nil
+	}
+	files, err := certs.Open(keys.Files(identity))
+	if err != nil {
+		return nil, err
+	}
+	return credentials.NewTLS(end(files)), nil
+}
+
+func serveGRPC(ctx context.Context, config serverConfig) error {
+	creds, err := transport(config.Keys, (*certs.Files).Server)
+	if err != nil {
+		return err
+	}
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return err
 	}
-	server := grpc.NewServer(grpc.Creds(credentials.NewTLS(files.Server())))
+	server := grpc.NewServer(grpc.Creds(creds))
 	benchpb.RegisterBenchServer(server, &grpcAdder{index: config.Index})
 	defer context.AfterFunc(ctx, server.Stop)()
 	announce(ln.Addr().String())
@@ -39,7 +58,11 @@ type grpcClient struct {
 	stub benchpb.BenchClient
 }
 
-func connectGRPC(d *deployment) (client, error) {
+func connectGRPC(_ context.Context, d *deployment) (client, error) {
+	creds, err := transport(d.keys, (*certs.Files).Config)
+	if err != nil {
+		return nil, err
+	}
 	var state resolver.State
 	for _, address := range d.addresses {
 		state.Addresses = append(state.Addresses, resolver.Address{Addr: address})
@@ -48,7 +71,7 @@ func connectGRPC(d *deployment) (client, error) {
 	servers.InitialState(state)
 	conn, err := grpc.NewClient("servers:///127.0.0.1",
 		grpc.WithResolvers(servers),
-		grpc.WithTransportCredentials(credentials.NewTLS(d.files.Config())),
+		grpc.WithTransportCredentials(creds),
 		grpc.WithDefaultServiceConfig(`{"loadBalancingConfig": [{"round_robin": {}}]}`),
 	)
 	if err != nil {

@@ -1,6 +1,6 @@
-// Command production compares Go calls with those of grpc-go, as both are deployed: one client
-// spreads its calls over three server processes, with mTLS.  The servers of pyro-cluster are also
-// members of a group, enforce an ACL, check their health and keep Prometheus metrics.
+// Command production compares Go calls through the root package, which the README shows, with those of grpc-go.
+// One client first calls one server process, with default options.  Then it spreads its calls over three, with mTLS,
+// and the servers of pyro-cluster also enforce an ACL, check their health and keep Prometheus metrics.
 //
 //	scripts/bench-peers.sh grpc [-rounds 5] [-duration 3s]
 package main
@@ -36,11 +36,13 @@ func run(ctx context.Context, args []string) error {
 	if err := s.Parse(flag.NewFlagSet("production", flag.ContinueOnError), args); err != nil {
 		return err
 	}
-	rates := &measure.Table{Title: "Go calls per second, with three servers and mTLS", Peer: grpcName, Progress: os.Stderr}
+	rates := &measure.Table{Title: "Go calls per second, with pc.Serve and pc.Connect", Peer: grpcName, Progress: os.Stderr}
 	for range s.Rounds {
-		for _, name := range []string{grpcName, pyroName} {
-			if err := round(ctx, s, name, rates); err != nil {
-				return fmt.Errorf("%s: %w", name, err)
+		for _, at := range sites {
+			for _, name := range []string{grpcName, pyroName} {
+				if err := round(ctx, s, at, name, rates); err != nil {
+					return fmt.Errorf("%s, %s: %w", name, at.name, err)
+				}
 			}
 		}
 	}
@@ -48,39 +50,39 @@ func run(ctx context.Context, args []string) error {
 }
 
 // round runs all workloads on a new deployment of a system.
-func round(ctx context.Context, s measure.Settings, name string, rates *measure.Table) error {
-	var d deployment
+func round(ctx context.Context, s measure.Settings, at site, name string, rates *measure.Table) error {
+	d := deployment{site: at}
 	defer d.stop()
 	if err := d.start(ctx, s.Program, name); err != nil {
 		return err
 	}
-	c, err := systems[name].connect(&d)
+	c, err := systems[name].connect(ctx, &d)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
 	for _, w := range workloads {
-		rate, err := measureRate(ctx, c, w.callers, s.Duration)
+		rate, err := measureRate(ctx, c, at.servers, w.callers, s.Duration)
 		if err != nil {
 			return fmt.Errorf("%s: %w", w.name, err)
 		}
-		rates.Add(w.name, name, rate)
+		rates.Add(at.name+": "+w.name, name, rate)
 	}
 	return nil
 }
 
 // measureRate returns the calls per second.  It fails unless each server has answered at least half
 // of its share, because a client that kept to one server would have an advantage.
-func measureRate(ctx context.Context, c client, callers int, d time.Duration) (float64, error) {
+func measureRate(ctx context.Context, c client, servers int64, callers int, d time.Duration) (float64, error) {
 	const a, b = 1 << 40, 12345
-	var answered [serverCount]atomic.Int64
+	answered := make([]atomic.Int64, servers)
 	call := func(ctx context.Context) error {
 		sum, err := c.add(ctx, a, b)
 		if err != nil {
 			return err
 		}
 		server := sum - (a + b)
-		if server < 0 || server >= serverCount {
+		if server < 0 || server >= servers {
 			return fmt.Errorf("wrong answer %d", sum)
 		}
 		answered[server].Add(1)
@@ -96,7 +98,7 @@ func measureRate(ctx context.Context, c client, callers int, d time.Duration) (f
 		total += answered[i].Load()
 	}
 	for i := range answered {
-		if calls := answered[i].Load(); calls < total/serverCount/2 {
+		if calls := answered[i].Load(); calls < total/servers/2 {
 			return 0, fmt.Errorf("server %d has answered only %d of %d calls", i, calls, total)
 		}
 	}

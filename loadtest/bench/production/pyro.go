@@ -2,18 +2,16 @@ package main
 
 import (
 	"context"
-	"errors"
-	"fmt"
+	"os"
+	"strconv"
 
-	"github.com/prometheus/client_golang/prometheus"
-
-	"github.com/pyro-cluster/pyro-cluster/core"
-	"github.com/pyro-cluster/pyro-cluster/core/certs"
+	pc "github.com/pyro-cluster/pyro-cluster"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/serveenv"
 	"github.com/pyro-cluster/pyro-cluster/internal/base/sys/spawn"
-	"github.com/pyro-cluster/pyro-cluster/metrics"
-	"github.com/pyro-cluster/pyro-cluster/naming"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/bench/internal/pki"
+	"github.com/pyro-cluster/pyro-cluster/replica"
 )
 
 const group = "adder"
@@ -22,48 +20,60 @@ type pyroAdder struct{ index int64 }
 
 func (s *pyroAdder) Add(_ context.Context, a, b int64) (int64, error) { return a + b + s.index, nil }
 
-// servePyro serves as docs/go/calls.md#security shows, and adds metrics and a health check.
-func servePyro(ctx context.Context, config serverConfig, files *certs.Files) error {
-	port, claim, err := spawn.ClaimPort()
-	if err != nil {
+// servePyro serves as the README shows.  With keys, it also has metrics and a health check.
+func servePyro(ctx context.Context, config serverConfig) error {
+	if err := useKeys(config.Keys); err != nil {
 		return err
 	}
-	defer claim.Close()
-	address := fmt.Sprintf("127.0.0.1:%d", port)
-
-	observer, err := metrics.NewServer(prometheus.NewRegistry(), metrics.Options{})
-	if err != nil {
-		return err
+	opts := pc.Options{Nodes: config.Nodes, Adjust: func(all *replica.Options) {
+		all.Ready = func(uris map[string]python.URI) { announce(uris[group].String()) }
+	}}
+	if config.Keys != "" {
+		port, claim, err := spawn.ClaimPort()
+		if err != nil {
+			return err
+		}
+		defer claim.Close()
+		if err := os.Setenv(serveenv.HTTPPort, strconv.Itoa(port)); err != nil {
+			return err
+		}
+		opts.Health = func(context.Context) error { return nil }
 	}
+	return pc.Serve(ctx, group, &pyroAdder{config.Index}, opts)
+}
 
-	return naming.Serve(ctx, map[string]any{group: &pyroAdder{config.Index}}, naming.ServeOptions{
-		Nodes:   config.Nodes,
-		Client:  naming.ClientOptions{Proxy: core.ProxyOptions{TLSSource: files.Config}},
-		Address: address,
-		Daemon:  core.DaemonOptions{TLS: files.Server(), Observer: observer},
-		Group:   &naming.JoinOptions{},
-		Health:  func(context.Context) error { return nil },
-		Ready:   func(map[string]python.URI) { announce(address) },
-	})
+// useKeys sets the variables from which the root package takes its TLS, or unsets them if there are no keys.
+func useKeys(keys pki.Dir) error {
+	files := keys.Files(identity)
+	for name, path := range map[string]string{"PCLUSTER_TLS_CA": files.CA, "PCLUSTER_TLS_CERT": files.Cert, "PCLUSTER_TLS_KEY": files.Key} {
+		err := os.Unsetenv(name)
+		if keys != "" {
+			err = os.Setenv(name, path)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 type pyroClient struct {
-	names *naming.Client
+	*pc.Cluster
 	proxy *failover.Proxy
 }
 
-func connectPyro(d *deployment) (client, error) {
-	secure := core.ProxyOptions{TLSSource: d.files.Config}
-	names, err := naming.NewClient(d.nodes.Addresses(), naming.ClientOptions{Proxy: secure})
+func connectPyro(ctx context.Context, d *deployment) (client, error) {
+	if err := useKeys(d.keys); err != nil {
+		return nil, err
+	}
+	cluster, err := pc.Connect(ctx, pc.ConnectOptions{Nodes: d.nodes.Addresses()})
 	if err != nil {
 		return nil, err
 	}
-	return pyroClient{names, failover.New(group, names, failover.Options{Proxy: secure})}, nil
+	return pyroClient{cluster, cluster.Proxy(group)}, nil
 }
 
 func (c pyroClient) add(ctx context.Context, a, b int64) (sum int64, err error) {
 	err = c.proxy.Call(ctx, "add", &sum, a, b)
 	return sum, err
 }
-
-func (c pyroClient) Close() error { return errors.Join(c.proxy.Close(), c.names.Close()) }

@@ -18,7 +18,7 @@ const PyroObject = "bench"
 // pollTime is how long both ends poll before they sleep, as nodes do by default.
 const pollTime = 50 * time.Microsecond
 
-// PyroDefault is this project as the README uses it: a group proxy (package failover) calls an
+// PyroDefault is this project without nodes and without tuning: a group proxy (package failover) calls an
 // ordinary Go value by name, and both ends have their default options.  The group has one member.
 func PyroDefault() Peer {
 	return Peer{Mux: true, Serve: serveDefault, Dial: dialGroup}
