@@ -4,7 +4,7 @@
 set -eu
 cd "$(dirname "$0")/.."
 usage='usage: bench-peers.sh [grpc] [python] [etcd] [nats] [postgres] [slow-disk] [restate] [locust] [fleet] [faults]
-                      [-rounds 5] [-duration 3s]
+                      [-rounds 5] [-duration 2s]
        bench-peers.sh slow-disk [-sync-delay 2ms]
        bench-peers.sh fleet [-rounds 1] [-duration 10s] [-sizes 10,100] [-systems etcd,pyro-cluster]
                             [-clients N] [-replace 5] [-restart-cpu PERCENT] [-program bin/pyro-cluster]
@@ -130,7 +130,7 @@ prepare_locust() {
 }
 run_locust() { with_package "$cache/locust/bin/python" python/bench/generators.py "$@"; }
 
-peers='' rounds=5 duration=3s sync_delay=2ms given_flags=''
+peers='' rounds=5 duration=2s sync_delay=2ms given_flags=''
 while [ $# -gt 0 ]; do
     case $1 in
     grpc | python | etcd | nats | postgres | restate | locust | fleet | faults) peers="$peers $1" ;;

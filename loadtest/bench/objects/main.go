@@ -2,7 +2,7 @@
 // Restate, and a table of accounts with as many virtual objects.  Both systems have three nodes on this machine, and store a call on two of them before
 // they answer it.  The callers are goroutines with a connection each to the first node.
 //
-//	scripts/bench-peers.sh restate [-rounds 5] [-duration 3s]
+//	scripts/bench-peers.sh restate [-rounds 5] [-duration 2s]
 //
 // It runs only in a network namespace with nothing but loopback, which that script creates.
 package main

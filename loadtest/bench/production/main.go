@@ -2,7 +2,7 @@
 // One client first calls one server process, with default options.  Then it spreads its calls over three, with mTLS,
 // and the servers of pyro-cluster also enforce an ACL, check their health and keep Prometheus metrics.
 //
-//	scripts/bench-peers.sh grpc [-rounds 5] [-duration 3s]
+//	scripts/bench-peers.sh grpc [-rounds 5] [-duration 2s]
 package main
 
 import (

@@ -2,7 +2,7 @@
 // the pause of writes when the leader crashes or hangs.  Each system has three nodes on this
 // machine, its default settings and its own Go client.
 //
-//	scripts/bench-peers.sh etcd [-rounds 5] [-duration 3s]
+//	scripts/bench-peers.sh etcd [-rounds 5] [-duration 2s]
 package main
 
 import (
