@@ -94,7 +94,7 @@ def arrival(write, sender, receiver, value, role):
         return REFUSED
 
 
-def differences(annotation, values, role):
+def differences(annotation, values, role, expected=None):
     usual, by_shapes = Hint(annotation, "value"), Hint(annotation, "value")
     by_shapes._one_pass = None
     routes = {
@@ -104,8 +104,8 @@ def differences(annotation, values, role):
         "shapes": (as_serpent, by_shapes, by_shapes),
     }
     same = Comparison(with_unset=False, has_union=False).same
-    for value in values:
-        want = REFUSED if str(generated_hints.VIOLATION) in repr(value) else value
+    for value, valid in zip(values, expected or values, strict=True):
+        want = REFUSED if str(generated_hints.VIOLATION) in repr(value) else valid
         for name, route in routes.items():
             got = arrival(*route, value, role)
             if not same(want, got):
@@ -122,6 +122,32 @@ def test_all_routes_agree(container, role):
             hint, put_outside = outer(inner_hint)
             faults += differences(hint, [put_outside(put_inside(value)) for value in values], role)
     assert_none(faults)
+
+
+@pytest.mark.parametrize("role", [Role.ARGUMENT, Role.RESULT])
+@pytest.mark.parametrize("as_record", [as_dataclass, as_struct])
+def test_all_routes_agree_on_a_dict_for_a_record(as_record, role):
+    faults = []
+    for kind, values in leaves():
+        record, make = as_record(kind.hint)
+        dicts, records = [[{"field": value}] for value in values], [[make(value)] for value in values]
+        faults += differences(list[record], dicts, role, records)
+    assert_none(faults)
+
+
+@pytest.mark.parametrize("is_result", [False, True])
+def test_only_dicts_with_the_keys_of_their_record_take_one_pass(is_result):
+    record, _ = as_dataclass(str)
+    hint = Hint(list[record], "value")
+    assert hint.load(hint.pack([{"field": "a"}], is_result)) == [record("a")]
+    for other in {}, {"password": "b"}, {"field": "a", "password": "b"}:
+        assert hint.pack([{"field": "a"}, other], is_result) is None
+
+
+def test_a_dict_cannot_carry_a_record_out_in_place_of_a_text():
+    record, _ = as_dataclass(str)
+    with pytest.raises(pc.InvalidArgument, match="does not have the form of its hint"):
+        packed(Hint(record, "value"), {"field": record("secret")}, Role.RESULT)
 
 
 def test_a_text_that_is_no_unicode_is_an_invalid_argument():

@@ -8,10 +8,9 @@ from __future__ import annotations
 import collections
 import datetime
 import decimal
-import functools
 import itertools
 import operator
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection, Iterable, Sequence
 from typing import Any
 
 from ._containers import Entries, Items
@@ -28,6 +27,7 @@ type Check = Callable[[Collection[Any]], bool]
 def exactness_check(shape: Shape, with_leaves: bool) -> Check:
     """Return a function that reports whether each record and container within some values has exactly its hinted class.
 
+    A dict may stand for a record if it has just the record's keys.
     With ``with_leaves``, no record or container may take the place of a text, a number or the like.
     The shape must not be recursive. It is walked once, here, since that takes longer than to check a hundred records.
     """
@@ -35,6 +35,8 @@ def exactness_check(shape: Shape, with_leaves: bool) -> Check:
         return _leaf_check(shape) if with_leaves else lambda values: True
     if isinstance(shape, Union):
         return _union_check(shape, with_leaves)
+    if isinstance(shape, Record):
+        return _record_check(shape, with_leaves)
 
     cls, parts = _class_and_parts(shape)
     are_of_class = {cls}.issuperset
@@ -51,15 +53,36 @@ def exactness_check(shape: Shape, with_leaves: bool) -> Check:
     return are_exact
 
 
+def _record_check(record: Record, with_leaves: bool) -> Check:
+    fields = [field for field in record.fields if with_leaves or _has_parts(field.shape)]
+    checks = [exactness_check(field.shape, with_leaves) for field in fields]
+    attributes = [operator.attrgetter(field.name) for field in fields]
+    items = [operator.itemgetter(field.key) for field in fields]
+    are_of_class = {record.cls}.issuperset
+
+    def are_exact(values: Collection[Any]) -> bool:
+        getters: Sequence[Callable[[Any], Any]]
+        if are_of_class(map(type, values)):
+            getters = attributes
+        elif record.tag is None and _are_dicts_of(record, values):  # No check covers the value of a tag.
+            getters = items
+        else:
+            return False
+        for get, check in zip(getters, checks, strict=True):
+            if not check(list(map(get, values))):
+                return False
+        return True
+
+    return are_exact
+
+
 def _class_and_parts(shape: Shape) -> tuple[type, list[tuple[Shape, Callable[[Any], Iterable[Any]]]]]:
-    """Return the class of a record or container, and its parts, each with a function that extracts its column."""
+    """Return the class of a container, and its parts, each with a function that extracts its column."""
     flatten = itertools.chain.from_iterable
     if isinstance(shape, Items):
         return list, [(shape.item, flatten)]
-    if isinstance(shape, Entries):
-        return dict, [(shape.key, flatten), (shape.item, lambda dicts: flatten(map(dict.values, dicts)))]
-    assert isinstance(shape, Record)
-    return shape.cls, [(field.shape, functools.partial(map, operator.attrgetter(field.name))) for field in shape.fields]
+    assert isinstance(shape, Entries)
+    return dict, [(shape.key, flatten), (shape.item, lambda dicts: flatten(map(dict.values, dicts)))]
 
 
 def _leaf_check(leaf: Shape) -> Check:
@@ -97,8 +120,7 @@ def have_exact_keys(
             return _by_alternative(shape, data, shape.sole_candidate)
         if not isinstance(shape, Record):
             return _items(shape, data)
-        keys = shape.usual_keys
-        if not (_are_of(dict, data) and {len(keys)}.issuperset(map(len, data)) and keys >= set().union(*data)):
+        if not _are_dicts_of(shape, data):
             return None
         return [(field.shape, list(map(operator.itemgetter(field.key), data))) for field in shape.nested_fields]
 
@@ -148,6 +170,12 @@ def _may_stand_for(kind: type, leaf: Shape) -> bool:
 
 def _has_parts(shape: Shape) -> bool:
     return bool(shape.children) or shape.is_record
+
+
+def _are_dicts_of(record: Record, values: Collection[Any]) -> bool:
+    """Report whether all values are dicts that have just the keys that the record's class writes."""
+    keys = record.usual_keys
+    return _are_of(dict, values) and {len(keys)}.issuperset(map(len, values)) and keys >= set().union(*values)
 
 
 def _are_of(cls: type, values: Collection[Any]) -> bool:

@@ -1,7 +1,8 @@
 """Lets msgspec convert directly between records and bytes, for hints where the shapes would give the same result.
 
-The sender does so if every record has exactly its hinted class, so that nothing is to be cut. It adds a fingerprint of
-the fields. A receiver with the same fingerprint knows that no field is missing or unknown, and need not look for one.
+The sender does so if every record has exactly its hinted class, or is a dict with exactly its keys, so that nothing is to
+be cut. It adds a fingerprint of the fields. A receiver with the same fingerprint knows that no field is missing or
+unknown, and need not look for one.
 """
 
 from __future__ import annotations
