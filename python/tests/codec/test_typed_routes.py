@@ -4,7 +4,9 @@ The first two let msgspec convert a whole value in one pass, which is right only
 """
 
 import collections
+import contextlib
 import dataclasses
+import enum
 import functools
 import typing
 from collections import abc
@@ -15,7 +17,7 @@ import msgspec
 import pyro_cluster as pc
 import pytest
 from generated_runs import SEED, Comparison, assert_none
-from pyro_cluster._codec import _serpent, _values
+from pyro_cluster._codec import _packed, _serpent, _values
 from pyro_cluster._codec._hints import Hint
 from pyro_cluster._codec._shapes._shape import Role
 
@@ -135,6 +137,27 @@ def test_all_routes_agree_on_a_dict_for_a_record(as_record, role):
     assert_none(faults)
 
 
+@pytest.mark.parametrize("role", [Role.ARGUMENT, Role.RESULT])
+def test_one_pass_does_not_change_a_dict_with_a_value_of_another_type(role):
+    def outcome(write, sender, value):
+        with contextlib.suppress(pc.InvalidArgument):
+            data = write(sender, value, role)
+            return repr(sender.load(data, role=role)), repr(_packed.expand(data))  # with and without the class
+        return REFUSED
+
+    faults = []
+    for kind, _ in leaves():
+        record, _ = as_dataclass(kind.hint)
+        usual, by_shapes = Hint(record, "value"), Hint(record, "value")
+        by_shapes._one_pass = None
+        for _, values in leaves():
+            value = {"field": values[-1]}
+            got, want = outcome(packed, usual, value), outcome(as_serpent, by_shapes, value)
+            if got != want:
+                faults.append(f"{kind.hint}: {value!r} arrived as {got!r}, and not as {want!r}")
+    assert_none(faults)
+
+
 @pytest.mark.parametrize("is_result", [False, True])
 def test_only_dicts_with_the_keys_of_their_record_take_one_pass(is_result):
     record, _ = as_dataclass(str)
@@ -146,8 +169,13 @@ def test_only_dicts_with_the_keys_of_their_record_take_one_pass(is_result):
 
 def test_a_dict_cannot_carry_a_record_out_in_place_of_a_text():
     record, _ = as_dataclass(str)
-    with pytest.raises(pc.InvalidArgument, match="does not have the form of its hint"):
-        packed(Hint(record, "value"), {"field": record("secret")}, Role.RESULT)
+
+    class Member(record, enum.Enum):
+        ONLY = "secret"
+
+    for hidden in record("secret"), Member.ONLY:
+        with pytest.raises(pc.InvalidArgument, match="does not have the form of its hint"):
+            packed(Hint(record, "value"), {"field": hidden}, Role.RESULT)
 
 
 def test_a_text_that_is_no_unicode_is_an_invalid_argument():

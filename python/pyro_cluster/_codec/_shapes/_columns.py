@@ -15,7 +15,7 @@ from typing import Any
 
 from ._containers import Entries, Items
 from ._leaves import is_leaf_of
-from ._plain import FLAT, SCALARS
+from ._plain import FLAT, SCALARS, is_record_class
 from ._records import Record
 from ._shape import Shape, Wrapper
 from ._unions import Union
@@ -56,19 +56,23 @@ def exactness_check(shape: Shape, with_leaves: bool) -> Check:
 def _record_check(record: Record, with_leaves: bool) -> Check:
     fields = [field for field in record.fields if with_leaves or _has_parts(field.shape)]
     checks = [exactness_check(field.shape, with_leaves) for field in fields]
-    attributes = [operator.attrgetter(field.name) for field in fields]
-    items = [operator.itemgetter(field.key) for field in fields]
+    of_instances = [(operator.attrgetter(field.name), check) for field, check in zip(fields, checks, strict=True)]
+
+    # The leaves of a dict are always checked, since a row of a database often has other types than its hints.
+    if not with_leaves:
+        checks = [exactness_check(field.shape, with_leaves=True) for field in record.fields]
+    of_dicts = [(operator.itemgetter(field.key), check) for field, check in zip(record.fields, checks, strict=True)]
     are_of_class = {record.cls}.issuperset
 
     def are_exact(values: Collection[Any]) -> bool:
-        getters: Sequence[Callable[[Any], Any]]
+        columns: Sequence[tuple[Callable[[Any], Any], Check]]
         if are_of_class(map(type, values)):
-            getters = attributes
+            columns = of_instances
         elif record.tag is None and _are_dicts_of(record, values):  # No check covers the value of a tag.
-            getters = items
+            columns = of_dicts
         else:
             return False
-        for get, check in zip(getters, checks, strict=True):
+        for get, check in columns:
             if not check(list(map(get, values))):
                 return False
         return True
@@ -162,7 +166,10 @@ def _may_stand_for(kind: type, leaf: Shape) -> bool:
     """Report whether a value of this class can be packed for the leaf without conversion.
 
     msgpack has a type of its own for a datetime, which the receiver would not accept as a string.
+    msgspec would write a duration as text, and not as seconds. An enum may also be a record.
     """
+    if issubclass(kind, datetime.timedelta) or is_record_class(kind):
+        return False
     if kind is decimal.Decimal and is_leaf_of(leaf, int, float):  # the leaf converts it
         return False
     return is_leaf_of(leaf, datetime.datetime) if issubclass(kind, datetime.datetime) else issubclass(kind, FLAT)
