@@ -25,8 +25,8 @@ func (s *grpcAdder) Add(_ context.Context, r *benchpb.AddRequest) (*benchpb.Numb
 	return &benchpb.Number{Value: r.A + r.B + s.index}, nil
 }
 
-// transport returns the credentials of one end, whose TLS configuration comes from end.
-func transport(keys pki.Dir, end func(*certs.Files) *tls.Config) (credentials.TransportCredentials, error) {
+// transport returns the credentials of a client or a server, depending on tlsConfig.  Without keys, they do not use TLS.
+func transport(keys pki.Dir, tlsConfig func(*certs.Files) *tls.Config) (credentials.TransportCredentials, error) {
 	if keys == "" {
 		return insecure.NewCredentials(), nil
 	}
@@ -34,7 +34,7 @@ func transport(keys pki.Dir, end func(*certs.Files) *tls.Config) (credentials.Tr
 	if err != nil {
 		return nil, err
 	}
-	return credentials.NewTLS(end(files)), nil
+	return credentials.NewTLS(tlsConfig(files)), nil
 }
 
 func serveGRPC(ctx context.Context, config serverConfig) error {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"os"
 	"strconv"
 
@@ -45,16 +46,16 @@ func servePyro(ctx context.Context, config serverConfig) error {
 // useKeys sets the variables from which the root package takes its TLS, or unsets them if there are no keys.
 func useKeys(keys pki.Dir) error {
 	files := keys.Files(identity)
-	for name, path := range map[string]string{"PCLUSTER_TLS_CA": files.CA, "PCLUSTER_TLS_CERT": files.Cert, "PCLUSTER_TLS_KEY": files.Key} {
-		err := os.Unsetenv(name)
-		if keys != "" {
-			err = os.Setenv(name, path)
-		}
-		if err != nil {
-			return err
+	paths := map[string]string{"PCLUSTER_TLS_CA": files.CA, "PCLUSTER_TLS_CERT": files.Cert, "PCLUSTER_TLS_KEY": files.Key}
+	var errs []error
+	for name, path := range paths {
+		if keys == "" {
+			errs = append(errs, os.Unsetenv(name))
+		} else {
+			errs = append(errs, os.Setenv(name, path))
 		}
 	}
-	return nil
+	return errors.Join(errs...)
 }
 
 type pyroClient struct {
