@@ -6,6 +6,7 @@ The first two let msgspec convert a whole value in one pass, which is right only
 import collections
 import contextlib
 import dataclasses
+import datetime
 import enum
 import functools
 import typing
@@ -173,9 +174,24 @@ def test_a_dict_cannot_carry_a_record_out_in_place_of_a_text():
     class Member(record, enum.Enum):
         ONLY = "secret"
 
-    for hidden in record("secret"), Member.ONLY:
+    holder = enum.Enum("Holder", {"ONLY": record("secret")})
+    for hidden in record("secret"), Member.ONLY, holder.ONLY:
         with pytest.raises(pc.InvalidArgument, match="does not have the form of its hint"):
             packed(Hint(record, "value"), {"field": hidden}, Role.RESULT)
+
+
+@pytest.mark.parametrize("role", [Role.ARGUMENT, Role.RESULT])
+@pytest.mark.parametrize(
+    ("hint", "value", "want"),
+    [
+        pytest.param(bytes, memoryview(b"abcd")[::2], b"ac", id="view with gaps"),
+        pytest.param(int, enum.Enum("Period", {"DAY": datetime.timedelta(days=1)}).DAY, 86400, id="enum of durations"),
+    ],
+)
+def test_a_value_that_one_pass_cannot_write_takes_the_shapes(hint, value, want, role):
+    record, _ = as_dataclass(hint)
+    both_ends = Hint(record, "value")
+    assert arrival(packed, both_ends, both_ends, {"field": value}, role) == record(want)
 
 
 def test_a_text_that_is_no_unicode_is_an_invalid_argument():

@@ -8,6 +8,7 @@ from __future__ import annotations
 import collections
 import datetime
 import decimal
+import enum
 import itertools
 import operator
 from collections.abc import Callable, Collection, Iterable, Sequence
@@ -15,7 +16,7 @@ from typing import Any
 
 from ._containers import Entries, Items
 from ._leaves import is_leaf_of
-from ._plain import FLAT, SCALARS, is_record_class
+from ._plain import FLAT, SCALARS
 from ._records import Record
 from ._shape import Shape, Wrapper
 from ._unions import Union
@@ -166,10 +167,12 @@ def _may_stand_for(kind: type, leaf: Shape) -> bool:
     """Report whether a value of this class can be packed for the leaf without conversion.
 
     msgpack has a type of its own for a datetime, which the receiver would not accept as a string.
-    msgspec would write a duration as text, and not as seconds. An enum may also be a record.
+    msgspec would write a duration as text, and not as seconds. The value of an enum may be a duration or a record.
     """
-    if issubclass(kind, datetime.timedelta) or is_record_class(kind):
+    if issubclass(kind, datetime.timedelta):
         return False
+    if issubclass(kind, enum.Enum) and not issubclass(kind, str | int):
+        return is_leaf_of(leaf, kind)
     if kind is decimal.Decimal and is_leaf_of(leaf, int, float):  # the leaf converts it
         return False
     return is_leaf_of(leaf, datetime.datetime) if issubclass(kind, datetime.datetime) else issubclass(kind, FLAT)

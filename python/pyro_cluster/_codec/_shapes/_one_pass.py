@@ -70,7 +70,7 @@ class OnePass:
             if self._has_datetimes:  # msgspec would write an instant, without its offset
                 value = msgspec.to_builtins(value, builtin_types=BYTES)
             return Packed(_encode(value), self._fingerprint)
-        except AttributeError, OverflowError, TypeError, ValueError:
+        except AttributeError, BufferError, OverflowError, TypeError, ValueError:
             return None
 
     def unpack(self, packed: Packed) -> Any:

@@ -67,9 +67,11 @@ def is_record_class(cls: type) -> bool:
 
 
 def record_classes(value: Any) -> list[type]:
-    """Return the class of a record, or those of the records in a container."""
+    """Return the class of a record, or those of the records in a container or in the member of an enum."""
     if is_record_class(type(value)) or hasattr(value, "_fields"):
         return [type(value)]
+    if isinstance(value, enum.Enum):
+        return record_classes(value.value)
     items = value.values() if isinstance(value, abc.Mapping) else value
     is_container = isinstance(items, abc.Sequence | abc.Set | abc.ValuesView) and not isinstance(items, (str, *BYTES))
     return [cls for item in items for cls in record_classes(item)] if is_container else []
